@@ -323,7 +323,7 @@ def test_a_command_imports_neither_other_commands_nor_what_executes_steps(tmp_pa
     said = subprocess.run(command, capture_output=True, text=True, check=True)
     loaded = {name.removeprefix("osprotocol.") for name in said.stdout.split()}
     commands = {f"cli.commands.{name}" for name in ("runs", "accounts", "serve")}
-    assert loaded & {*commands, "_http.engine", "_runtime.operations.steps"} == {"cli.commands.runs"}
+    assert loaded & {*commands, "_http.engine", "_runtime.operations.steps.execute"} == {"cli.commands.runs"}
 
 
 def test_each_command_is_loaded_from_the_module_that_defines_it() -> None:

@@ -29,8 +29,9 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.operations import child_outcomes, children, steps
-from osprotocol._runtime.operations.step_try import Try
+from osprotocol._runtime.operations.children.run_child import outcomes, run_child
+from osprotocol._runtime.operations.steps.execute import execute
+from osprotocol._runtime.operations.steps.step_try import Try
 from osprotocol._runtime.replay.history import History
 from osprotocol._sqlite import backup, store
 from osprotocol._sqlite.locks import FileLocks
@@ -73,9 +74,9 @@ CALLS = (
     Call("a step executes", Try, "execute"),
     Call("a record is queued", Journal, "record"),
     Call("a command is queued", WriteBuffer, "send"),
-    Call("a retry of a step is judged", steps, "plan_retry"),
-    Call("a child is started", children, "_start"),
-    Call("a child's outcome is read", child_outcomes, "read_outcomes"),
+    Call("a retry of a step is judged", execute, "plan_retry"),
+    Call("a child is started", run_child, "_start"),
+    Call("a child's outcome is read", outcomes, "read_outcomes"),
     Call("the logs are flushed", RunLogs, "flush"),
     # Commits
     Call("a group is committed", Store, "commit"),

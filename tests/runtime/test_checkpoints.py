@@ -19,7 +19,7 @@ from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation import limits
 from osprotocol._runtime.checkpoint_checks import dump_checkpoint
 from osprotocol._runtime.core.pools import checkpoints
-from osprotocol._runtime.operations import step_checkpoint
+from osprotocol._runtime.operations.steps.execute import checkpoint
 from osprotocol._runtime.replay import undone_checkpoints
 from osprotocol._store.checkpoints import CheckpointOwner, put_checkpoints
 from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError, RunFailedError, StoreError
@@ -347,9 +347,9 @@ async def test_many_saves_make_one_write(monkeypatch):
 
 async def test_only_a_step_that_has_stored_a_checkpoint_reads_one(monkeypatch):
     async with EmbeddedHarness() as h:
-        keys, read = [], step_checkpoint.checkpoints_of_step
+        keys, read = [], checkpoint.checkpoints_of_step
         monkeypatch.setattr(
-            step_checkpoint, "checkpoints_of_step", lambda reader, key: keys.append(key) or read(reader, key)
+            checkpoint, "checkpoints_of_step", lambda reader, key: keys.append(key) or read(reader, key)
         )
         work = Import()
 

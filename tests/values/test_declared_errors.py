@@ -12,7 +12,7 @@ import pytest
 from pydantic import BaseModel, field_validator
 
 from osprotocol import step, testing, workflow
-from osprotocol._runtime.operations.step_failures import declared_error
+from osprotocol._runtime.operations.steps.failures import declared_error
 from osprotocol.errors import RunFailedError
 
 

@@ -142,9 +142,11 @@ async def test_a_child_that_was_started_with_a_loss_goes_on(monkeypatch: pytest.
 
     async with testing.connect(always_park=True) as client:
         with monkeypatch.context() as patch:
-            patch.setattr("osprotocol._runtime.operations.children.report_losses", lambda *args, **kwargs: None)
             patch.setattr(
-                "osprotocol._runtime.operations.run_call.child_digest",
+                "osprotocol._runtime.operations.children.run_child.report_losses", lambda *args, **kwargs: None
+            )
+            patch.setattr(
+                "osprotocol._runtime.operations.children.run_call.child_digest",
                 lambda workflow, data, key: old_child_digest(data),
             )
             patch.setattr("osprotocol._values.serialization.codec.annex_for", lambda notes: "")

@@ -31,7 +31,7 @@ _DERIVED: dict[str, Callable[[Any], object]] = {
     "timing_out": lambda one: "timeout" in one.residence.verdicts,
     "map_progress": lambda one: one.residence.track_progress(),
     "settle_timers": lambda one: len(one.local(_find("_runtime.hosting.hosted.IdleChecks"))),
-    "child_outcomes": lambda one: one.local(_find("_runtime.operations.child_outcomes._Lookups")) or None,
+    "child_outcomes": lambda one: one.local(_find("_runtime.operations.children.outcomes._Lookups")) or None,
 }
 
 

@@ -192,7 +192,7 @@ class EmbeddedEngine:
             await self.lifespans.enter()
             self.shutdown.own_programs()
             if process_exit.is_ours:  # elsewhere, the program may still configure its databases
-                from osprotocol._runtime.operations.transactional import check_declared_transactions
+                from osprotocol._runtime.operations.steps.transactional import check_declared_transactions
 
                 check_declared_transactions()
             self._stop_monitoring = self._backend.monitor(self.worker, log_level)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from osprotocol._foundation.exit import CLEANUP_S, process_exit
 from osprotocol._foundation.platform import STOP_SIGNALS, at_fork
-from osprotocol._runtime.operations.interruption import is_interrupted, note_interruption
+from osprotocol._runtime.operations.steps.interruption import is_interrupted, note_interruption
 from osprotocol.context import CurrentStep
 from osprotocol.workflow import running
 

@@ -36,12 +36,12 @@ from osprotocol._runtime.hosting.hosted import Hosted, hosting, recent_snapshots
 from osprotocol._runtime.hosting.numbering import subject_of_next
 from osprotocol._runtime.hosting.parallel_calls import ParallelCalls as ParallelCalls
 from osprotocol._runtime.hosting.topics import FirstSeen, current_topic, subject_and_topic
-from osprotocol._runtime.operations.call_timeouts import CallTimeouts
 from osprotocol._runtime.operations.context import recorded_value
-from osprotocol._runtime.operations.inputs import InterruptAnswer as InterruptAnswer
-from osprotocol._runtime.operations.sharing_codec import SharingCodec
-from osprotocol._runtime.operations.step_retries import NOT_BEFORE
-from osprotocol._runtime.operations.tool_calls import MarkerStorage, next_storage
+from osprotocol._runtime.operations.requests.inputs import InterruptAnswer as InterruptAnswer
+from osprotocol._runtime.operations.steps.call_timeouts import CallTimeouts
+from osprotocol._runtime.operations.steps.retries import NOT_BEFORE
+from osprotocol._runtime.operations.steps.sharing_codec import SharingCodec
+from osprotocol._runtime.operations.steps.tool_calls import MarkerStorage, next_storage
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.shared_state import SharedState
 from osprotocol._runtime.stored.events import SKIPPED_ANSWER, STOPPED_TURN

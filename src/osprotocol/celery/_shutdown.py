@@ -9,7 +9,7 @@ from typing import Any
 
 from celery.app.trace import TraceInfo
 
-from osprotocol._runtime.operations.interruption import STOP_NOTICE_S, may_come_from_sigterm
+from osprotocol._runtime.operations.steps.interruption import STOP_NOTICE_S, may_come_from_sigterm
 
 __all__ = ["STOP_NOTICE_S", "defer_failures"]
 

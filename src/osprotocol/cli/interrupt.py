@@ -52,7 +52,7 @@ class Interrupts:
     def __enter__(self) -> Self:
         # These load the runtime: too slow for `osp --help`, and not safe in a signal handler.
         from osprotocol._engine.signals import set_handler
-        from osprotocol._runtime.operations.interruption import note_interruption
+        from osprotocol._runtime.operations.steps.interruption import note_interruption
 
         self._note_interruption = note_interruption
         self._loop = asyncio.get_running_loop()

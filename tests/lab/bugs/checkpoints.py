@@ -47,7 +47,7 @@ BUGS = (
     Bug(
         "the last checkpoint is not stored when a try fails",
         "the retry of a run repeats the items of the last half second",
-        "_runtime/operations/step_try.py",
+        "_runtime/operations/steps/step_try.py",
         "            if outcome is None or self.is_cancelled:\n",
         "            if False:\n",
         _CROSSINGS,
@@ -83,7 +83,7 @@ BUGS = (
     Bug(
         "an idle timeout is over after the first save",
         "an import that hangs in its middle hangs forever",
-        "_runtime/operations/step_timeouts.py",
+        "_runtime/operations/steps/timeouts.py",
         "            self._count_from(step.active_at)",
         "            pass",
         _CROSSINGS,
@@ -92,7 +92,7 @@ BUGS = (
     Bug(
         "a completed step keeps its checkpoint",
         "`osp show` lists the checkpoints of finished steps",
-        "_runtime/operations/steps.py",
+        "_runtime/operations/steps/execute.py",
         "                call.checkpoints.delete()\n",
         "                pass\n",
         _CROSSINGS,

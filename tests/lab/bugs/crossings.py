@@ -65,7 +65,7 @@ BUGS = (
     Bug(
         "an unread rejection only warns",
         "the manager rejects the order, and it is shipped",
-        "_runtime/operations/unread_rejections.py",
+        "_runtime/operations/requests/unread_rejections.py",
         "while is_new and _undecided(attempt, unread):",
         "while False:",
         Cases("sagas", 20),

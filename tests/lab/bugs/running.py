@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.lab.bugs.shape import Bug, Cases, Node
 
-_WORKER, _STEPS = "_engine/worker/worker.py", "_runtime/operations/step_start.py"
+_WORKER, _STEPS = "_engine/worker/worker.py", "_runtime/operations/steps/start.py"
 _MEMBERSHIP, _BODY = "_engine/worker/membership.py", "_runtime/operations/context.py"
 _SENTENCE = "tests/conformance/test_embedded.py::test_the_embedded_engine_keeps_the_sentence[{}-{}]"
 
@@ -30,7 +30,7 @@ BUGS = (
     Bug(
         "a branch that the journal knows waits for a place",
         "a partly failed map with max_concurrency can never be retried",
-        "_runtime/operations/fan_out.py",
+        "_runtime/operations/fan_out/combinators.py",
         'if max_concurrency is not None and f"{position}.{number + 1}.1" not in recorded:',
         "if max_concurrency is not None:",
         Node(_SENTENCE.format("a_partly_failed_map_can_be_retried", "parking")),
@@ -158,7 +158,7 @@ BUGS = (
     Bug(
         "an answer that came while nobody waited is lost",
         "a person's answer was accepted, and the run asks again",
-        "_runtime/operations/request_wait.py",
+        "_runtime/operations/requests/wait.py",
         'if existing is None or existing.status == "cancelled":',
         'if existing is None or existing.status != "open":',
         Cases("histories", 100),
@@ -167,7 +167,7 @@ BUGS = (
     Bug(
         "a child is started again",
         "after a restart the same work is done by two child runs",
-        "_runtime/operations/children.py",
+        "_runtime/operations/children/run_child.py",
         "        child.id = previous_id\n        return None\n    how =",
         "        return None\n    how =",
         Cases("golden", 24),
@@ -176,7 +176,7 @@ BUGS = (
     Bug(
         "a cancelled gather drains nothing",
         "a cancelled run ends while a branch of it is still at its cleanup",
-        "_runtime/operations/fan_out.py",
+        "_runtime/operations/fan_out/combinators.py",
         "        return self._branches\n",
         "        self._left = 0\n        return []\n",
         Node(_SENTENCE.format("every_branch_gets_the_cancellation", "parking")),

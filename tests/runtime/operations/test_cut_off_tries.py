@@ -10,7 +10,7 @@ import pytest
 from osprotocol import Context, Limit, Retry, current_step, step, task, testing, workflow
 from osprotocol._lifecycle import decide
 from osprotocol._runtime.core import write_buffer
-from osprotocol._runtime.operations import steps
+from osprotocol._runtime.operations.steps.execute import execute
 from osprotocol.errors import StepTimedOutError
 from tests.runtime.connected import connected
 
@@ -205,7 +205,7 @@ async def test_a_manual_retry_asks_about_an_at_most_once_step_that_timed_out(cli
 
 @connected
 async def test_it_also_asks_about_a_timeout_that_an_earlier_release_recorded(client, job, monkeypatch):
-    monkeypatch.setattr(steps, "CUT_OFF", "unknown")
+    monkeypatch.setattr(execute, "CUT_OFF", "unknown")
     retry = await asking_retry(client, await job.start(job.step("hangs", timeout=5, at_most_once=True)))
     assert (len(retry.requests), len(job.keys)) == (1, 1)
 

@@ -13,7 +13,7 @@ from pydantic import AfterValidator, BaseModel
 
 from osprotocol import Context, Retry, step, task, testing, workflow
 from osprotocol._definition.parameters import Parameters
-from osprotocol._runtime.operations.task_call import PlainTaskCall
+from osprotocol._runtime.operations.steps.task_call import PlainTaskCall
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol.workflow import known_workflows
 from tests.releases.programs.scenario import until

@@ -11,7 +11,7 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scop
 
 from osprotocol import Retry, connect, current_step, step, testing, workflow
 from osprotocol._definition import transactions
-from osprotocol._runtime.operations.transactional import check_declared_transactions
+from osprotocol._runtime.operations.steps.transactional import check_declared_transactions
 from osprotocol.errors import InvalidOptionError, RunFailedError
 from tests.runtime.receipts.stories import fail, one_step, run
 

@@ -10,7 +10,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.calls import ANSWERED
 from osprotocol._lifecycle.completion import cleanup_problem
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.operations.discarded_results import is_retry, warnings_for_retry
+from osprotocol._runtime.operations.steps.discarded_results import is_retry, warnings_for_retry
 from osprotocol._runtime.replay.finished_cleanups import warning_about
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.interruptions import entries_for

@@ -27,9 +27,9 @@ from osprotocol._runtime.core.branches import causes_of
 from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.core.pools.checkpoints import delete_leftovers
 from osprotocol._runtime.failures import error_info, failed_items_of, is_terminal, summary_of, text_of, traceback_of
-from osprotocol._runtime.operations.abandoned_threads import report_running_steps
 from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
+from osprotocol._runtime.operations.steps.abandoned_threads import report_running_steps
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
 from osprotocol._runtime.signals import ChapterEnded, Unwind

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.operations.discarded_results import is_retry
-from osprotocol._runtime.operations.matching import ReusedRecords
+from osprotocol._runtime.operations.matching.recorded_calls import ReusedRecords
+from osprotocol._runtime.operations.steps.discarded_results import is_retry
 from osprotocol._runtime.replay.records import Recorded
 
 

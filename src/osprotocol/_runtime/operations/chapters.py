@@ -9,8 +9,8 @@ from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.operations.matching import check_recorded
-from osprotocol._runtime.operations.unread_rejections import pass_rejections
+from osprotocol._runtime.operations.matching.recorded_calls import check_recorded
+from osprotocol._runtime.operations.requests.unread_rejections import pass_rejections
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._store.transaction import Transaction

@@ -19,7 +19,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.operations.inputs import ask_call
+from osprotocol._runtime.operations.requests.inputs import ask_call
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store import messages
 from osprotocol._store.published import PUBLISHED

@@ -8,8 +8,8 @@ from typing import Any, Final
 from osprotocol._definition.parameters import Arguments, Parameters
 from osprotocol._runtime.calls.compare import INPUT, Difference
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.operations.changed_types import check_type
-from osprotocol._runtime.operations.matching import load
+from osprotocol._runtime.operations.matching.changed_types import check_type
+from osprotocol._runtime.operations.matching.recorded_calls import load
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.annex import has_annex
 from osprotocol._values.serialization.provenance import provenance_of

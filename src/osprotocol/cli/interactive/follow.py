@@ -312,7 +312,7 @@ class Follower:
             return answer in ("c", "cancel")
 
     async def _cancel(self) -> None:
-        from osprotocol._runtime.operations.interruption import note_interruption
+        from osprotocol._runtime.operations.steps.interruption import note_interruption
 
         note_interruption(False)  # the run's cleanup may fail like any other code
         try:

@@ -11,8 +11,8 @@ from osprotocol._lifecycle.saga_records import UNDO
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.operations.matching import replay_outcome
-from osprotocol._runtime.operations.request_wait import RequestWait
+from osprotocol._runtime.operations.matching.recorded_calls import replay_outcome
+from osprotocol._runtime.operations.requests.wait import RequestWait
 from osprotocol._runtime.operations.sagas.unfinished import UnfinishedWork
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode

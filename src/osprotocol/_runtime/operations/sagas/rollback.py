@@ -17,7 +17,7 @@ from osprotocol._lifecycle.saga_records import HALTING_CAUSES, ROLLED_BACK, ROLL
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, BranchGroup, RollbackWait, Wait, Withdrawn
-from osprotocol._runtime.operations.matching import check_recorded, replay_outcome
+from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, replay_outcome
 from osprotocol._runtime.operations.sagas import questions
 from osprotocol._runtime.operations.sagas.block import Block, Undo
 from osprotocol._runtime.operations.sagas.questions import Question, UndoRequest

@@ -23,7 +23,7 @@ from osprotocol._runtime.calls.describe import Arguments, DescribedStep, Operati
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.core.branches import BESIDE, Branch, Wait
-from osprotocol._runtime.operations.matching import check_recorded
+from osprotocol._runtime.operations.matching.recorded_calls import check_recorded
 from osprotocol._runtime.operations.sagas.block import Block, Undo
 from osprotocol._runtime.operations.sagas.mistakes import Closures, problem_with
 from osprotocol._runtime.operations.sagas.supervisor import LEFT_OPEN, supervisor_of

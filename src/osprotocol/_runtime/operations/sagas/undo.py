@@ -12,13 +12,13 @@ from osprotocol._runtime.calls.describe import Arguments
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.failures import summary_of
-from osprotocol._runtime.operations.matching import replay_outcome
+from osprotocol._runtime.operations.matching.recorded_calls import replay_outcome
 from osprotocol._runtime.operations.sagas.block import Undo
-from osprotocol._runtime.operations.step_call import StepCall
-from osprotocol._runtime.operations.step_checkpoint import load_checkpoint
-from osprotocol._runtime.operations.step_failures import record_of_failure
-from osprotocol._runtime.operations.step_reuse import EarlierWork, reuse_earlier_work
-from osprotocol._runtime.operations.steps import execute_tries
+from osprotocol._runtime.operations.steps.call import StepCall
+from osprotocol._runtime.operations.steps.checkpoint import load_checkpoint
+from osprotocol._runtime.operations.steps.execute import execute_tries
+from osprotocol._runtime.operations.steps.failures import record_of_failure
+from osprotocol._runtime.operations.steps.reuse import EarlierWork, reuse_earlier_work
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.json import decode, encode

@@ -1,0 +1,134 @@
+"""`ctx.start`: starts a run that has no parent, once for a position of the code.
+
+The journal has it as a step. Its `step.started` is committed together with the new run and holds that run's id, so
+neither a crash nor a retry leaves any doubt about it.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.state import START_STEP, Event
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.failures import error_info
+from osprotocol._runtime.operations.children.run_call import RunCall, has_input
+from osprotocol._runtime.operations.losses import report_losses
+from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, replay_outcome, take_reusable
+from osprotocol._runtime.operations.matching.uncertain_calls import ask_before_start
+from osprotocol._runtime.operations.requests.unread_rejections import pass_rejections
+from osprotocol._runtime.replay.records import Recorded
+from osprotocol._store.transaction import Operation, Transaction
+from osprotocol._values.json import decode, digest, encode
+from osprotocol._values.serialization.codec import Codec
+from osprotocol.errors import FencedError, IdempotencyConflictError, _prices
+from osprotocol.protocol.run import refuse_connection
+from osprotocol.workflow import Workflow
+
+_KEY_CHARACTERS = 12
+
+
+class _StartCall(RunCall):
+    """One call of `ctx.start`. Its digest covers the input and the idempotency key."""
+
+    __slots__ = ("key_digest",)
+
+    def __init__(self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes) -> None:
+        key = workflow.run_options.idempotency_key
+        self.key_digest = "" if key is None else digest(encode(key).encode())[:_KEY_CHARACTERS]
+        super().__init__(attempt, position, workflow, data, self.key_digest)
+        self.kind, self.name = "step", START_STEP + self.name
+        self.note_draws()
+
+    def differing(self, recorded: Recorded) -> dict[str, Any] | None:
+        if recorded.digest == self.digest:
+            return None
+        if not self._has_key_of(recorded):
+            return {"key": self.workflow.run_options.idempotency_key}
+        return None if has_input(self.attempt, recorded, self.workflow, self.data) else self.show()
+
+    def changed(self, recorded: Recorded) -> set[str] | None:
+        return super().changed(recorded) if self._has_key_of(recorded) else None
+
+    def _has_key_of(self, recorded: Recorded) -> bool:
+        return recorded.fingerprint.start_key == self.key_digest
+
+    def load(self, outcome: str) -> object:
+        if not isinstance(run_id := decode(outcome), str):
+            raise TypeError("it is not the id of a run")
+        return run_id
+
+    def entry(self, type: str, value: Any) -> c.Entry:
+        return c.Entry(type, self.position, self.name, self.stored_digest(), None, encode(value))
+
+    def result_of(self, outcome: Event | c.Entry) -> str:
+        """Return the id in the record of its outcome, or raise its error."""
+        value = decode(outcome.value)
+        if outcome.type == "step.completed":
+            return str(value)
+        error = IdempotencyConflictError(*value["facts"])
+        # The code may pass the text to a step, so it is the same in every release.
+        error._addition = ""
+        error.add_note(_prices.ANOTHER_KEY)
+        vars(error).update(__osp_position__=self.position, __osp_terminal__=False)
+        raise error
+
+
+async def start_run(
+    attempt: Attempt, branch: Branch, workflow: Workflow[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> str:
+    """Start a run at the next position of a branch, and return its id."""
+    data, losses = workflow.parameters.dump_with_losses(args, kwargs)
+    refuse_connection(workflow.run_options)
+    call = _StartCall(attempt, branch.next_position(), workflow, data)
+    recorded = check_recorded(attempt, call.position, call)
+    await pass_rejections(attempt, branch, f"the start of {workflow.name}", is_new=recorded is None)
+    if recorded is not None and recorded.completed is not None:
+        return call.result_of(await replay_outcome(attempt, branch, call.position, recorded.completed))
+    recorded = recorded or await take_reusable(attempt, branch, call.position, call)
+    if recorded is not None and recorded.completed is not None:
+        return call.result_of(recorded.completed)
+    if recorded is None:
+        workflow.output.check()
+        if (attempt.history.retry_event or attempt.matcher.lent) and (
+            chosen := await ask_before_start(attempt, branch, call, Codec(str, "the id of a run"), str)
+        ):
+            return call.result_of(chosen)
+        attempt.worker.check_options(workflow, workflow.run_options)
+        if losses:
+            report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)
+    await attempt.pass_boundary(branch, durable=False)
+    run_id = None if recorded is None else recorded.run_id
+    outcome = await _commit(call, branch) if run_id is None else call.entry("step.completed", run_id)
+    await attempt.journal.conclude(branch, outcome)
+    return call.result_of(outcome)
+
+
+async def _commit(call: _StartCall, branch: Branch) -> c.Entry:
+    """Store the run together with the record of its id, and return the record of the call's outcome."""
+    attempt = call.attempt
+    start, wait = call.start_command(), Wait()
+
+    def begin(transaction: Transaction) -> c.Entry:
+        starter = transaction.state(attempt.claim.key)
+        if not starter.is_owned(attempt.claim.epoch):
+            raise FencedError(attempt.claim.id)
+        try:
+            run_id, is_new = attempt.worker.start_detached(transaction, call.workflow, start, starter)
+        except IdempotencyConflictError as error:
+            return call.entry("step.failed", {**error_info(error), "attempts": 1, "facts": error.args})
+        data = {"runId": run_id} if is_new else {"runId": run_id, "existed": True}
+        attempt.claim.record_in(transaction, call.entry("step.started", data))
+        return call.entry("step.completed", run_id)
+
+    def on_committed(operation: Operation) -> None:
+        if operation.error is not None:
+            attempt.claim.lose(operation.error)
+        else:
+            attempt.scheduler.resolve(wait, operation.result)
+
+    attempt.residence.activate()
+    attempt.out.transact(begin, on_committed)
+    outcome: c.Entry = await attempt.scheduler.wait_on(branch, wait, is_busy=True)
+    return outcome

@@ -1,0 +1,1 @@
+"""What an operation does when its call may differ from the recorded call, for example after a deploy."""

@@ -1,0 +1,204 @@
+"""`ctx.wait_for_approval`: its payload, its edits, and whether recorded votes still meet its rules."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any
+
+from osprotocol._introspection.call_sites import Call
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.edits import Editable, payload_of
+from osprotocol._lifecycle.eligibility import involves, is_from, required_approvals_of, verdict_of
+from osprotocol._lifecycle.formats import SAGAS
+from osprotocol._lifecycle.request_checks import (
+    approval_of,
+    approval_request,
+    approval_text,
+    check_config,
+    check_prompt,
+    rules_of,
+)
+from osprotocol._lifecycle.rules import parse_rules, text_of
+from osprotocol._lifecycle.schema import Strictness, problems_in
+from osprotocol._lifecycle.snapshot import request_of
+from osprotocol._lifecycle.state import RequestState
+from osprotocol._lifecycle.value_formats import format_of
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.operations.matching.recorded_calls import load
+from osprotocol._runtime.operations.requests.ask import RequestCall, ask
+from osprotocol._runtime.operations.requests.unread_rejections import observe
+from osprotocol._runtime.replay.reader import read_journal
+from osprotocol._runtime.replay.records import Recorded
+from osprotocol._store import decisions
+from osprotocol._store.transaction import Transaction
+from osprotocol._text.changes import conversions_between, summary
+from osprotocol._values.annex import annex_for, annex_of, notes_in, without_annex
+from osprotocol._values.attachments import WithFiles
+from osprotocol._values.identity.content import canonical
+from osprotocol._values.identity.sets import unsorted
+from osprotocol._values.json import decode, encode
+from osprotocol._values.serialization.encrypted_fields import with_random_parts
+from osprotocol.errors import (
+    InvalidValueError,
+    LimitExceededError,
+)
+from osprotocol.protocol.approval import ApprovalConfig
+from osprotocol.protocol.request import Approval
+
+_AS_GIVEN = "given"
+
+
+class _ApprovalCall(RequestCall):
+    """One call of `ctx.wait_for_approval`."""
+
+    __slots__ = ("editable", "shown")
+    _name = "approval"
+    config: ApprovalConfig
+
+    def __init__(
+        self, attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any
+    ) -> None:
+        write = partial(unsorted, approval_text) if attempt.claim.state.is_from_first_release else approval_text
+        self.shown = write(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
+        self.editable = None if edit is None else Editable(edit, self.shown, payload)
+        position = branch.next_position()
+        rules = (
+            config.timeout_ms,
+            config.auto_approve_on_timeout,
+            list(config.approvers),
+            config.required_approvals,
+            config.reject_threshold,
+            *((list(config.channels),) if config.channels else ()),  # absent in version 0.1
+            *(() if self.editable is None else (self.editable.compared_schema,)),  # absent in version 0.1
+            *rules_of(config),
+        )
+        super().__init__(attempt, position, (message, payload), rules, config)
+
+    def as_in_0_1(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
+        return (self.text[0], self.shown and without_annex(self.shown), *rules[:5])
+
+    def differing(self, recorded: Recorded) -> dict[str, Any] | None:
+        parts = super().differing(recorded)
+        if parts is not None or recorded.completed is None:
+            return parts
+        decided = Approval.model_validate_json(recorded.completed.value or "null")
+        # A request with the same text may be a different one, inserted earlier in the code for other approvers.
+        answers = [response.model_dump(by_alias=True) for response in decided.responses]
+        approvers = (*self.config.approvers, *self.config.escalate_to)
+        if not all(is_from(answer, approvers) for answer in answers):
+            return {"approvers": list(approvers)}
+        if any(involves(answer, self.config.not_by) for answer in answers):
+            return {"not_by": list(self.config.not_by)}
+        # People approved a different value from the one that this code would continue with.
+        is_lost = decided.value is not None and canonical(decided.value) != canonical(decode(self.shown))
+        return {"edit": decided.value} if self.editable is None and is_lost else None
+
+    def command(self, key: int) -> c.OpenRequest:
+        attempt, message = self.attempt, self.text[0]
+        return approval_request(
+            key, attempt.claim.epoch, self.position, message, self.config, self.shown, editable=self.editable
+        )
+
+    def before_opening(self) -> None:
+        if self.editable is not None and self.shown:
+            self.attempt.out.require_format(format_of(self.shown, encode(self.editable.schema)))
+        if isinstance(self.shown, WithFiles):
+            self.attempt.worker.writer.expect_large()
+
+    def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
+        def earlier_positions(run: int, position: str) -> list[str]:
+            if run == self.attempt.claim.key:
+                return self.attempt.history.markers.earlier_positions(position)
+            # An ancestor's journal is worth reading only if a timeout could override a rejection.
+            if not command.auto_approve or transaction.state(run).format < SAGAS:
+                return []
+            return read_journal(transaction.journal(run)).markers.earlier_positions(position)
+
+        return decisions.open_approval(transaction, self.attempt.claim.key, command, self._is_kept, earlier_positions)
+
+    def _is_kept(self, request_id: str) -> bool:
+        rejections = (one.begun for one in list(self.attempt.history.recorded.values()) if one.is_denied)
+        return any(begun and decode(begun.value)["requestId"] == request_id for begun in rejections)
+
+    def outcome_of(self, request: RequestState) -> str | None:
+        attempt = self.attempt
+        if self.editable is not None and request.answer is not None and request.status == "approved":
+            try:
+                value = self.editable.approved(request.answer)
+            except InvalidValueError as error:
+                self.reopen(request, error.problems)
+                return None
+            if self.editable.has_type:
+                self._warn_of_conversions(request, value)
+        approval = approval_of(request_of(request, attempt.claim.id, attempt.claim.workflow.name))
+        annex = annex_of(payload_of(request))
+        if self.editable is not None and self.editable.is_validated_twice:
+            annex = annex_for(notes_in(annex) | {_AS_GIVEN: True})
+        return approval.model_dump_json(by_alias=True, exclude_unset=True) + annex
+
+    def _warn_of_conversions(self, request: RequestState, value: Any) -> None:
+        """Warn if the type converted an edited value: through a default, a validator or an ignored field."""
+        try:
+            converted, again = (decode(approval_text(value, "approved value", "shown")) for _ in range(2))
+        except (InvalidValueError, LimitExceededError):
+            return  # it is no longer a valid payload, so there is nothing to compare
+        approved = with_random_parts(decode(request.answer), converted, again)
+        if changes := conversions_between(approved, converted, decode(request.schema) or {}):
+            text = f"the type in edit= converted what was approved in request {request.id} into something else"
+            self.attempt.claim.warn_once(f"{text}: {summary(changes, most=10)}")
+
+    def value(self, outcome: str) -> Any:
+        """Return the approved value as its type. If the request was not editable then, that is the payload."""
+        data = decode(outcome)
+        payload = encode(data["value"]) + annex_of(outcome) if "value" in data else self.shown
+        if self.editable is None:
+            return None
+        # Replay the value as the recording release delivered it: later steps were called with it.
+        read = self.editable.approved if _AS_GIVEN in notes_in(outcome) else self.editable.load
+        return read(payload or "null")
+
+    def is_settled_by(self, recorded: Recorded, request: RequestState) -> bool:
+        if not super().is_settled_by(recorded, request):
+            return False
+        config, votes = self.config, decode(request.responses)
+        approvers = (*config.approvers, *config.escalate_to)
+        stored = parse_rules(request.rules)
+        rules = stored._replace(not_by=config.not_by, four_eyes=config.four_eyes)
+        # The stored status is valid only under the stored rules: an earlier release let an editor approve alone.
+        status = request.status if stored.four_eyes else "open"
+        required = required_approvals_of(
+            request._replace(required=config.required_approvals, rules=text_of(rules), status=status)
+        )
+        verdict = verdict_of(votes, approvers, required, config.reject_threshold, rules.excluded, request.at_sign)
+        schema = None if self.editable is None else self.editable.stored_schema
+        fits = request.answer is None or (
+            schema is not None and not problems_in(decode(request.answer), schema, Strictness.SHAPE)
+        )
+        return fits and request.status in ("expired", verdict)
+
+
+async def ask_approval(
+    attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any, *, site: Call
+) -> Approval:
+    """Ask for an approval at the next position of a branch. The code has called for it at `site`."""
+    if not attempt.claim.state.is_from_first_release:  # it allowed more names; `_ask` still checks a new request
+        check_config(config)
+    check_prompt(message, "message of wait_for_approval")
+    call = _ApprovalCall(attempt, branch, message, config, payload, edit)
+    approval = _approval_in(await ask(branch, call), call)
+    if not approval.approved:
+        observe(attempt, branch, approval, call.description, site)
+    return approval
+
+
+def _approval_in(outcome: str, call: _ApprovalCall) -> Approval:
+    if call.is_from_first_release and call.editable is None:
+        from osprotocol._runtime.compat import first_release_approval
+
+        return first_release_approval.approval_of(outcome)
+    approval = Approval.model_validate_json(outcome)
+    if call.editable is None or not approval.approved:
+        return approval
+    value = load(call.attempt, call.position, f"value of approval {call.text[0]!r}", call.value, outcome)
+    return approval.model_copy(update={"value": value})

@@ -1,0 +1,256 @@
+"""The requests that return a typed value: inputs, messages and calls."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any, NamedTuple
+
+from osprotocol._foundation.ids import check_name
+from osprotocol._lifecycle import calls
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import SAFE_RECOVERY, STABLE_REPLAY
+from osprotocol._lifecycle.request_checks import (
+    check_config,
+    check_prompt,
+    eligibility_fields,
+    input_request,
+    message_request,
+    rules_of,
+    topic_of,
+)
+from osprotocol._lifecycle.schema import Strictness, problems_in
+from osprotocol._lifecycle.state import RequestState
+from osprotocol._runtime.calls.describe import arguments_digest
+from osprotocol._runtime.compat import first_release
+from osprotocol._runtime.core.agenda import Moment
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.operations.matching.changed_types import check_type
+from osprotocol._runtime.operations.matching.recorded_calls import load
+from osprotocol._runtime.operations.requests.ask import RequestCall, ask
+from osprotocol._runtime.replay.records import Recorded
+from osprotocol._runtime.stored.events import RUN
+from osprotocol._store import messages
+from osprotocol._store.transaction import Transaction
+from osprotocol._values.annex import PROVENANCE, has_annex, notes_in
+from osprotocol._values.json import decode, encode
+from osprotocol._values.large import expanded, needs_loading, value_in, with_last_field
+from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.serialization.provenance import provenance_of
+from osprotocol.errors import (
+    InputExpiredError,
+    InvalidValueError,
+)
+from osprotocol.protocol._options import span_ms
+from osprotocol.protocol.approval import ApprovalConfig
+
+_READ_AS = "readAs"
+
+
+def require_format_of_answer(attempt: Attempt, codec: Codec[Any], answer: str | bytes) -> None:
+    """Keep the workers from a run that would read an answer as something else than this type has."""
+    attempt.out.require_format_of(answer)
+    notes = notes_in(answer) if codec.has_classes and codec.prepare().members.rivals else {}
+    if PROVENANCE in notes and codec.read_members(answer, notes)[1]:
+        attempt.out.require_format(SAFE_RECOVERY)
+
+
+class _InputCall(RequestCall):
+    """One call of `ctx.wait_for_input`."""
+
+    __slots__ = ("codec", "timeout_ms")
+    _name = "input"
+
+    def __init__(
+        self,
+        attempt: Attempt,
+        position: str,
+        text: tuple[str, ...],
+        codec: Codec[Any],
+        timeout_ms: int | None,
+        config: ApprovalConfig | None = None,
+    ) -> None:
+        people = (list(config.approvers),) if config is not None and config.approvers else ()  # absent in version 0.1
+        rules = () if config is None else rules_of(config)
+        schema = codec.shared_schema(with_names=False)
+        super().__init__(attempt, position, text, (schema, timeout_ms, *people, *rules), config)
+        self.codec = codec
+        self.timeout_ms = timeout_ms
+
+    def load(self, outcome: str) -> Any:
+        return None if decode(outcome)["expired"] else self.codec.load(value_in(outcome, "value"))
+
+    def command(self, key: int) -> c.OpenRequest:
+        request = input_request(key, self.attempt.claim.epoch, self.position, self.text[0], self.codec, self.timeout_ms)
+        return request if self.config is None else request._replace(**eligibility_fields(self.config))
+
+    def outcome_of(self, request: RequestState) -> str | None:
+        if request.status == "expired":
+            return encode({"expired": True})
+        answer = request.answer or "null"
+        try:
+            self.codec.load(data := expanded(answer))
+        except InvalidValueError as error:
+            self.reopen(request, error.problems)
+            return None
+        head = self.head_of_outcome()
+        if has_annex(data):
+            require_format_of_answer(self.attempt, self.codec, data)
+        if self.codec.has_classes:
+            members = self.codec.prepare().members
+            head = f'{{"{_READ_AS}":{encode([members.checksum, members.rivals, members.keys_by_class])},{head[1:]}'
+        return with_last_field(head, answer)
+
+    def check_receiver(self, outcome: str, read_as: list[Any] | None, value: Any) -> None:
+        """Compare the type with the one that first read the answer. Earlier releases kept only a digest of it."""
+        recorded = self.attempt.history.recorded.get(self.position)
+        if read_as is None and recorded and recorded.fingerprint.rules == arguments_digest(self.rules, {}):
+            return
+        data, (checksum, rivals, keys) = value_in(outcome, "value"), read_as or ("", (), {})
+        receiver = provenance_of(data)._replace(checksum=checksum, rivals=rivals, keys_by_class=keys)
+        check_type(self.attempt, self.position, self.codec, data, value, receiver)
+
+    def head_of_outcome(self) -> str:
+        """Return the JSON of an outcome up to its value."""
+        return '{"expired":false,"value":'
+
+    def is_settled_by(self, recorded: Recorded, request: RequestState) -> bool:
+        if not super().is_settled_by(recorded, request):
+            return False
+        is_checked_later = request.status == "expired" or needs_loading(request.answer)
+        return is_checked_later or not problems_in(decode(request.answer), self.codec.schema(), Strictness.TYPE)
+
+
+class InterruptAnswer(NamedTuple):
+    """In place of the `type` of `ctx.wait_for_input`, says that a graph's ``interrupt()`` asks."""
+
+    type: Any
+
+
+class _InterruptCall(_InputCall):
+    """The input for an ``interrupt()``. Its digests are those of a plain input, as in earlier releases."""
+
+    def command(self, key: int) -> c.OpenRequest:
+        return super().command(key)._replace(is_from_interrupt=True)
+
+
+class _MessageCursors:
+    """By topic, the last message that this pass has consumed. The dict is replaced when a message is put back."""
+
+    def __init__(self) -> None:
+        self.by_topic: dict[str, int] = {}
+
+
+class _MessageCall(_InputCall):
+    """One call of `ctx.wait_for_message`."""
+
+    _name = "message"
+    message_cursors: dict[str, int] | None = None
+    """Those of the pass when the request was opened."""
+
+    def differing(self, recorded: Recorded) -> dict[str, Any] | None:
+        """Also match the source's key in a fork: a message without a key is addressed by the run's id."""
+        parts, state = super().differing(recorded), self.attempt.claim.state
+        if parts is not None and parts.keys() == {"payload"} and recorded.completed is not None:
+            return None if self.text[1] == state.root_of_keys != state.seed else parts
+        return parts
+
+    def can_reuse(self, offered: Recorded) -> bool:
+        """A message is not sent again, so it counts under another timeout or type too."""
+        return super().can_reuse(offered) if offered.failure else self.differing(offered) is None
+
+    def command(self, key: int) -> c.OpenRequest:
+        name, topic = self.text[0], topic_of(*self.text)
+        return message_request(key, self.attempt.claim.epoch, self.position, name, topic, self.codec, self.timeout_ms)
+
+    def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
+        attempt, history, cursors = self.attempt, self.attempt.history, self.attempt.local(_MessageCursors)
+        after = cursors.by_topic.get(command.topic or "", 0)
+        is_first = not history.retry_event and self.position not in history.recorded
+        if messages.wait_for(transaction, attempt.claim.key, command, after, is_first=is_first):
+            cursors.by_topic = {}
+        self.message_cursors = cursors.by_topic
+
+    def before_delivery(self, request: RequestState, moment: Moment) -> None:
+        if self.message_cursors is not None and request.topic is not None and moment.message:
+            self.message_cursors[request.topic] = moment.message  # messages are delivered in order
+
+    def withdraw(self) -> None:
+        attempt, command = self.attempt, c.Withdraw(self.attempt.claim.epoch, self.position)
+
+        def stop(transaction: Transaction) -> None:
+            if messages.stop_waiting(transaction, attempt.claim.key, command):
+                attempt.local(_MessageCursors).by_topic = {}
+
+        attempt.out.transact(stop)
+
+    def reject_answer(self, request: RequestState, command: c.RefuseAnswer) -> None:
+        attempt = self.attempt
+        # The next message may already be stored.
+        done = attempt.scheduler.expect(lambda _: attempt.pump(), is_busy=False, for_outcome=True)
+        attempt.out.transact(
+            lambda transaction: messages.skip_invalid(transaction, attempt.claim.key, request, command), done
+        )
+
+
+class _WaitForCall(_MessageCall):
+    """One call of `ctx.wait_for_call`. Its outcome also has the number of the message, which the answer needs."""
+
+    def before_opening(self) -> None:
+        self.attempt.out.require_format(STABLE_REPLAY)
+
+    def head_of_outcome(self) -> str:
+        number = decode(self.attempt.history.answered[self.position].value)["message"]
+        return f'{{"expired":false,"message":{number},"value":'
+
+    def load(self, outcome: str) -> tuple[int, Any]:
+        return decode(outcome)["message"], super().load(outcome)
+
+
+async def ask_input(attempt: Attempt, branch: Branch, prompt: str, type: Any, config: ApprovalConfig) -> Any:
+    """Ask for a value at the next position of a branch. The `config` says who may answer, and until when."""
+    call = _InputCall
+    if isinstance(type, InterruptAnswer):
+        call, type = _InterruptCall, type.type
+    codec: Codec[Any] = Codec(type, f"answer to {prompt!r}")
+    codec.prepare()
+    check_config(config)
+    check_prompt(prompt, "prompt of wait_for_input")
+    position = branch.next_position()
+    return await _ask_value(branch, call(attempt, position, (prompt,), codec, config.timeout_ms, config))
+
+
+async def ask_message(
+    attempt: Attempt, branch: Branch, name: str, type: Any, key: str | None, timeout: float | timedelta | None
+) -> Any:
+    """Wait for a message at the next position of a branch."""
+    codec: Codec[Any] = Codec(type, f"message {name!r}")
+    codec.prepare()
+    timeout_ms = span_ms(timeout, "wait_for_message.timeout", least=1)
+    text = check_name(name, "message name"), attempt.claim.state.root_of_keys if key is None else str(key)
+    return await _ask_value(branch, _MessageCall(attempt, branch.next_position(), text, codec, timeout_ms))
+
+
+async def ask_call(attempt: Attempt, branch: Branch, name: str, type: Any, timeout: float | timedelta | None) -> Any:
+    """Wait for a call at the next position of a branch, and return the number and the value of its message."""
+    codec: Codec[Any] = Codec(type, f"call {name!r}")
+    codec.prepare()
+    timeout_ms = span_ms(timeout, "wait_for_call.timeout", least=1)
+    text = check_name(name, "call name") + calls.SUFFIX, attempt.claim.state.root_of_keys
+    return await _ask_value(branch, _WaitForCall(attempt, branch.next_position(), text, codec, timeout_ms))
+
+
+async def _ask_value(branch: Branch, call: _InputCall) -> Any:
+    attempt, prompt = call.attempt, call.text[0]
+    value = await ask(branch, call)
+    outcome = decode(value)
+    if outcome["expired"]:
+        expired = InputExpiredError(outcome.get(RUN, attempt.claim.id), prompt, call.timeout_ms)
+        if call.is_from_first_release:
+            first_release.restore_text(expired)
+        expired.__osp_position__ = call.position  # type: ignore[attr-defined]
+        raise expired
+    loaded = load(attempt, call.position, f"answer to {prompt!r}", call.load, value)
+    if call.codec.has_classes:
+        call.check_receiver(value, outcome.get(_READ_AS), loaded[1] if isinstance(call, _WaitForCall) else loaded)
+    return loaded

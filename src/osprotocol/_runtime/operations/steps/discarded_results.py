@@ -1,0 +1,68 @@
+"""Tells a retry's log that it repeats a step whose result was discarded, because the step had seen its stop signal.
+
+`Try.ending` discards such a result, and a late result with ``finished: false`` records that. The value is never stored.
+"""
+
+from __future__ import annotations
+
+from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.operations.steps.call import StepCall
+from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.reader import read_journal
+from osprotocol._store.rows import LogRow
+from osprotocol._store.transaction import Transaction
+from osprotocol._values.json import decode
+
+
+def _warning(name: str | None, position: str) -> str:
+    return (
+        f"the result of step {name} at position {position} is discarded, because the step returned after it had seen "
+        "its stop signal, so the step runs again; to have a person decide instead, set at_most_once=True"
+    )
+
+
+def warn_before_repeating(call: StepCall) -> None:
+    """Add a warning to the run's log if an earlier attempt has discarded a result of the step that begins now."""
+    for step in call.attempt.history.discarded_results:
+        is_same_call = step.position == call.position or step.digest == call.digest
+        if step.name == call.name and is_same_call:
+            call.attempt.claim.warn_once(_warning(step.name, step.position))
+
+
+def warnings_for_retry(kept: History) -> list[str]:
+    """Return the warnings for a manual retry: one for each discarded result whose step it has no outcome for."""
+    with_outcome = (record for record in (*kept.recorded.values(), *kept.reusable) if record.completed is not None)
+    settled = {(record.name, record.position) for record in with_outcome} if kept.discarded_results else set()
+    discarded = ((step.name, step.position) for step in kept.discarded_results)
+    return [_warning(name, position) for name, position in discarded if (name, position) not in settled]
+
+
+def warn_earlier_retry(call: StepCall) -> None:
+    """Warn a retry that had already begun when a step returned its discarded result, as after a slow thread."""
+    stopped = call.attempt.claim.state
+    text = _warning(call.name, call.position)
+
+    def write(transaction: Transaction) -> None:
+        retry = _retry_of(transaction, stopped)
+        if retry is None or transaction.rows("log_with_message", retry.key, text):
+            return
+        record = read_journal(transaction.journal(retry.key)).recorded.get(call.position)
+        has_kept_failure = record is not None and record.failure is not None
+        if not has_kept_failure:
+            transaction.log(LogRow(retry.key, transaction.now, "warning", text, retry.attempt))
+
+    call.attempt.worker.writer.put_quietly(write)
+
+
+def _retry_of(transaction: Transaction, stopped: RunState) -> RunState | None:
+    """Return the run in which the next attempt after a stopped one has begun; None if none has."""
+    state = transaction.state(stopped.key)
+    if state.attempt > stopped.attempt:
+        return state
+    successor = transaction.find(state.successor) if state.successor else None
+    return successor if successor is not None and is_retry(successor) else None
+
+
+def is_retry(run: RunState) -> bool:
+    """Return whether a run that continues another is a retry. A fork is meant to repeat steps."""
+    return bool(decode(run.origin)["kind"] == "retry")

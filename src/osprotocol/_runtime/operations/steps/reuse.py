@@ -1,0 +1,160 @@
+"""What earlier passes and attempts mean for a step that has no outcome at its position."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+from osprotocol._introspection.cleanup import application_frames, is_before_handler
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.state import Event
+from osprotocol._runtime.calls.compare import Likeness, Match, uncertain_call_request
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.pools.parts import StepParts
+from osprotocol._runtime.operations.matching.outcome_requests import AcceptedRecord, Choice, GivenResult, OutcomeRequest
+from osprotocol._runtime.operations.matching.recorded_calls import record_reused
+from osprotocol._runtime.operations.matching.uncertain_calls import Request, find_doubt, request_after_rollback
+from osprotocol._runtime.operations.steps.call import StepCall
+from osprotocol._runtime.operations.steps.discarded_results import warn_before_repeating
+from osprotocol._runtime.operations.steps.retries import finish_retry_delay
+from osprotocol._runtime.operations.steps.start import start_entry
+from osprotocol._runtime.operations.steps.transactional import has_receipt_key
+from osprotocol._runtime.replay.finished_cleanups import cleanups_in_host, warning_about
+from osprotocol._runtime.replay.records import Recorded
+from osprotocol._runtime.stored.events import POSTPONED
+from osprotocol.protocol.events import STEPS_RUNNING
+
+
+class EarlierWork(NamedTuple):
+    """The `outcome` that spares executing a step, or else how many of its tries have failed so far."""
+
+    outcome: Event | c.Entry | None = None
+    failures: int = 0
+
+
+_NO_WORK = EarlierWork()
+
+
+async def reuse_earlier_work(call: StepCall, begun: Recorded | None) -> EarlierWork:
+    """Find out whether a step has run before, and ask a person if that is unknown. `begun` is its record here."""
+    earlier: Recorded | Match | None = begun
+    if begun is None and _may_have_moved(call.attempt):
+        earlier = await _find_elsewhere(call)
+    match earlier:
+        case None:
+            call.label(None)
+            warn_before_repeating(call)
+            if call.attempt.history.markers.discarded and call.definition.options.at_most_once:
+                return await _ask_if_undone(call)
+            return _NO_WORK
+        case Match() as uncertain:
+            call.label(None)
+            request = uncertain_call_request(uncertain, call.position, call.name)
+            return EarlierWork(await _ask_if_same_call(call, request))
+        case Recorded(completed=None) as unfinished:
+            call.label(unfinished)
+            warn_before_repeating(call)
+            return EarlierWork(await _resume(call, unfinished), unfinished.retries)
+        case finished:
+            return EarlierWork(finished.completed)
+
+
+def _may_have_moved(attempt: Attempt) -> bool:
+    """Return whether a record has lost its position in a retry, or stands for a changed call."""
+    history = attempt.history
+    if history.recorded or history.retry_event:  # else the attempt needs no matcher
+        return history.has_leftovers or bool(attempt.matcher.lent)
+    return history.has_leftovers
+
+
+async def _find_elsewhere(call: StepCall) -> Recorded | Match | None:
+    """Take the record of the same call, and record its outcome here. Return a `Match` if it may be another call."""
+    attempt, matcher = call.attempt, call.attempt.matcher
+    if attempt.history.reusable:
+        await attempt.pass_boundary(call.branch, durable=False)
+        found = matcher.find_reusable(call)
+        if found is None:
+            matcher.note_divergence(call.position)
+        elif found.likeness is not Likeness.SAME:
+            return found
+        else:
+            attempt.history.reusable.remove(found.recorded)
+            await record_reused(attempt, call.branch, call.position, found.recorded)
+            return found.recorded
+    if not _may_have_moved(attempt):
+        return None  # other branches have taken all records meanwhile
+    if (failed := matcher.find_undone(call)) is not None:
+        _warn_of_hosted_cleanup(call, failed.recorded)
+        return None  # it has failed before, and the retry is meant to execute it
+    return await find_doubt(attempt, call.branch, call)
+
+
+def _warn_of_hosted_cleanup(call: StepCall, failed: Recorded) -> None:
+    """Warn if a task of hosted code repeats a failed step whose handler may have finished in the earlier attempt."""
+    task = call.branch.calling_task
+    is_guarded = task is not None and is_before_handler(application_frames(task))
+    if is_guarded and (cleanups := cleanups_in_host(call.attempt.history, failed)):
+        call.attempt.claim.warn_once(warning_about(cleanups))
+
+
+async def _resume(call: StepCall, unfinished: Recorded) -> Event | c.Entry | None:
+    """Continue a step that had begun. Return the outcome that a person chose, or None if it must be executed."""
+    begun = unfinished.begun
+    if begun is None or begun.type in (POSTPONED, STEPS_RUNNING):
+        return None  # it never ran, or may run twice
+    if begun.type == "step.retrying":
+        await finish_retry_delay(call, begun)
+        return None
+    await call.attempt.pass_boundary(call.branch, durable=False)
+    has_receipt = call.definition.options.transaction is not None and has_receipt_key(call)
+    if has_receipt and begun.type == "step.started":
+        return None  # that tells whether it had its effect
+    return await _ask_what_happened(call, begun)
+
+
+async def _ask_what_happened(call: StepCall, begun: Event) -> Event | c.Entry | None:
+    """Ask about a step that must not run twice, and was interrupted."""
+    attempt, position = call.attempt, call.position
+    prompt = (
+        f"Step {call.name!r} was interrupted while it was running, so it may or may not have had its effect. "
+        """Answer 'retry' to run it again, or {"action": "skip", "value": ...} to give its result instead."""
+    )
+    payload = {"reason": "interrupted", "step": call.name, "key": position}
+    here = attempt.history.recorded.get(position)
+    if here is not None and here.is_attention:
+        begun = here.start_record  # the step is from an earlier attempt, so its position has only the request
+    choice = await _request(call, prompt, payload).ask(is_opened=begun.type == "request.opened")
+    attempt.worker.running.parts.discard(StepParts(attempt.journal, call.name, position, 1))
+    return await _record_choice(call, choice)
+
+
+async def _ask_if_undone(call: StepCall) -> EarlierWork:
+    """Ask about a step that must not run twice, if a saga that has rolled back may have executed it."""
+    request = await request_after_rollback(call.attempt, call.branch, call)
+    return _NO_WORK if request is None else EarlierWork(await _ask_if_same_call(call, request))
+
+
+async def _ask_if_same_call(call: StepCall, request: Request) -> Event | c.Entry | None:
+    """Ask about a step that may repeat a call of an earlier attempt."""
+    await call.attempt.pass_boundary(call.branch, durable=False)
+    call.attempt.journal.record(start_entry(call))
+    choice = await _request(call, *request).ask(is_opened=False)
+    return await _record_choice(call, choice)
+
+
+def _request(call: StepCall, prompt: str, payload: dict[str, Any]) -> OutcomeRequest:
+    return OutcomeRequest(call.attempt, call.branch, call.position, prompt, payload, call.definition.result)
+
+
+async def _record_choice(call: StepCall, choice: Choice) -> Event | c.Entry | None:
+    """Record and return the outcome that a person has chosen, if they have."""
+    match choice:
+        case None:
+            return None
+        case GivenResult(json):
+            entry = call.result_entry(json.encode())
+            await call.attempt.journal.conclude(call.branch, entry)
+            return entry
+        case AcceptedRecord(digest):
+            accepted = call.attempt.matcher.take_accepted(call.position, call, digest)
+            await record_reused(call.attempt, call.branch, call.position, accepted)
+            return accepted.completed

@@ -1,0 +1,180 @@
+"""`SharingCodec`: stores the outcome of one step together with the changes to the data that it shares."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
+from typing import Any
+
+from osprotocol._lifecycle.formats import STABLE_REPLAY
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.pools.running_steps import RunningStep
+from osprotocol._runtime.hosting.hosted import hosting, recent_snapshots
+from osprotocol._runtime.operations.matching.recorded_calls import load
+from osprotocol._runtime.shared_state import SharedState
+from osprotocol._runtime.signals import Unwind
+from osprotocol._values.inspection.kinds import kind_of
+from osprotocol.codec import StepCodec
+from osprotocol.workflow import running
+
+SHARED = "$shared"
+"""The key of the changes in a step's record. The result is then stored next to it."""
+
+
+class _States(dict[int, SharedState]):
+    """By their ids, the objects that steps of this pass share with its code."""
+
+
+class SharingCodec(StepCodec[Any]):
+    """The codec of one call. The step's function runs inside `watched`, and the call itself inside `around`.
+
+    Args:
+        attempt: whose code makes the call.
+        name: of the step.
+        roots: the live objects, by the names that messages use for them.
+        inner: stores the outcome itself; None for JSON.
+    """
+
+    def __init__(self, attempt: Attempt, name: str, roots: Mapping[str, Any], inner: StepCodec[Any] | None) -> None:
+        self._attempt, self._name, self._inner = attempt, name, inner
+        self._roots = {name: root for name, root in roots.items() if kind_of(root) != "atom"}
+        self._states: dict[str, SharedState] = {}
+        self._position: str | None = None
+        self._changes_by_name: dict[str, Any] = {}
+        self._replayed: list[tuple[SharedState, Callable[[], None], bool]] = []
+        self._delivered = asyncio.Event()
+
+    async def watched(self, body: Callable[[], Awaitable[Any]]) -> Any:
+        """Run one try of the step, and track its changes to the shared data."""
+        step = running.get()
+        assert isinstance(step, RunningStep)
+        self._position = step.position
+        for state in dict.fromkeys(self._states.values()):
+            body = partial(state.watch, step.position, body)
+        try:
+            result = await body()
+        except Exception:
+            await self._await_turn()
+            raise
+        await self._await_turn()
+        for state in self._states.values():
+            state.undelivered[self._delivered] = None
+        return result
+
+    async def _await_turn(self) -> None:
+        """Let the code react to the steps that have ended, before changes are recorded.
+
+        A replay delivers those outcomes first, so a record without the changes of their hooks would undo them.
+        """
+        hosted, states = hosting.get(), self._states.values()
+        is_settled = False
+        while hosted is not None and any(state.is_contended for state in states):
+            if earlier := [one for state in states for one in state.undelivered if one is not self._delivered]:
+                await earlier[-1].wait()
+                is_settled = False
+            elif is_settled:
+                break
+            else:
+                await hosted.settle()
+                is_settled = True
+
+    async def around(self, call: Callable[[], Awaitable[Any]]) -> Any:
+        """Run the call, and return its outcome once the shared data is in the state that it had at that outcome."""
+        states_by_id = self._attempt.local(_States)
+        for name, root in self._roots.items():
+            self._states[name] = states_by_id[id(root)] = states_by_id.get(id(root)) or self._new_state(name, root)
+            self._states[name].enter()
+        try:
+            return await call()
+        finally:
+            self._delivered.set()
+            for state in self._states.values():
+                state.undelivered.pop(self._delivered, None)
+            try:
+                await self._catch_up()
+            finally:
+                for name, state in self._states.items():
+                    state.leave(self._position)
+                    if not state.is_needed:
+                        del states_by_id[id(self._roots[name])]
+
+    def _new_state(self, name: str, root: Any) -> SharedState:
+        claim, scope, fail = self._attempt.claim, self._attempt.caller.scope, self._attempt.diagnostics.record
+        return SharedState(
+            name,
+            root,
+            scope,
+            is_strict=claim.workflow.strict,
+            warn=claim.warn_once,
+            fail=fail,
+            recent=recent_snapshots(),
+        )
+
+    async def _catch_up(self) -> None:
+        hosted = hosting.get()
+        for state, action, settles in self._replayed:
+            # The changes include those of hooks that ran after the earlier steps had ended.
+            while settles and hosted is not None and action in state.waiting:
+                is_next = state.waiting[0] is action
+                await hosted.settle()
+                if is_next:
+                    break
+            state.catch_up(action)
+
+    def changes(self) -> dict[str, Any] | None:
+        """Return the changes to store in the step's record. Call it after the step has ended.
+
+        Raises:
+            WorkflowDefinitionError: a change cannot be stored.
+        """
+        for name, state in self._states.items() if self._position is not None else ():
+            if (record := state.record(self._position or "", self._name)) is not None:
+                self._changes_by_name[name] = record
+                if state.has_new_changes:
+                    self._attempt.out.require_format(STABLE_REPLAY)
+        return {"step": self._position, "objects": self._changes_by_name} if self._changes_by_name else None
+
+    def replay(self, record: dict[str, Any]) -> None:
+        """Queue the changes in the step's record, to be applied in order.
+
+        Raises:
+            LookupError: one changes an object that the step no longer receives.
+        """
+        for name, changes in record["objects"].items() if self._position is None else ():
+            if name not in self._states:
+                raise LookupError(f"the step changed {name}, which it no longer gets")
+            state = self._states[name]
+            state.waiting.append(action := partial(self._apply, state, record["step"], changes))
+            self._replayed.append((state, action, "settles" in changes))
+
+    def _apply(self, state: SharedState, position: str, changes: dict[str, Any]) -> None:
+        try:
+            apply = partial(state.apply, has_displaced_steps=bool(self._attempt.history.displaced))
+            load(self._attempt, position, f"change by step {self._name}", apply, changes)
+        except Unwind:
+            if hosting.get() is None:
+                raise
+            raise asyncio.CancelledError("the run no longer runs here") from None
+
+    def dump(self, value: Any) -> Any:
+        data = value if self._inner is None else self._inner.dump(value)
+        changes = self.changes()
+        return data if changes is None and not _is_envelope(data) else {"result": data, SHARED: changes}
+
+    def load(self, data: Any) -> Any:
+        if _is_envelope(data):
+            if data[SHARED] is not None:
+                self.replay(data[SHARED])
+            data = data["result"]
+        return data if self._inner is None else self._inner.load(data)
+
+    def dump_error(self, error: Exception) -> Any:
+        return None if self._inner is None else self._inner.dump_error(error)
+
+    def load_error(self, data: Any) -> Exception:
+        return super().load_error(data) if self._inner is None else self._inner.load_error(data)
+
+
+def _is_envelope(data: Any) -> bool:
+    return isinstance(data, dict) and data.keys() == {"result", SHARED}

@@ -1,0 +1,166 @@
+"""What a try waits for before it begins: holds, the budget, a thread or process, its limit, and its start record."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from functools import partial
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.holds import hold_on
+from osprotocol._lifecycle.spending import is_limited
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.phases import PARKED
+from osprotocol._runtime.core.pools.slots import Slots
+from osprotocol._runtime.operations.steps.budgets import pass_budget
+from osprotocol._runtime.operations.steps.call import StepCall
+from osprotocol._runtime.operations.steps.limit import LimitedTries
+from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.stored.events import KEY
+from osprotocol._runtime.stored.markers import FirstStep
+from osprotocol._values.json import encode
+
+_FIRST_POSITION = "1"
+
+
+def start_entry(call: StepCall) -> c.Entry:
+    """Return the record which says that a step may have had its effect."""
+    return call.entry("step.started", None if call.key is None else encode({KEY: call.key}))
+
+
+def withdraw_start(call: StepCall) -> None:
+    """Record that an at-most-once step was stopped before its function was called, so that a retry asks nobody."""
+    if call.definition.options.at_most_once and not call.attempt.claim.is_over:
+        call.mark_unstarted()
+        call.attempt.out.set_starting(call.branch, start_entry(call))
+        call.attempt.out.withdraw_starts((call.branch,))
+
+
+def begins_at_once(call: StepCall, slots: Slots | None) -> bool:
+    """Return whether a try needs no `wait_to_begin`. If so, it has its slot."""
+    attempt, state = call.attempt, call.attempt.claim.state
+    if attempt.out.durable < attempt.out.seen:
+        return False  # as for most steps: the one before is not committed yet
+    if call.definition.options.at_most_once or state.expires_at or is_limited(state.policy):
+        return False
+    if not attempt.may_begin(call.branch):
+        return False
+    return slots is None or (not attempt.worker.threads.is_exhausted and slots.take())
+
+
+async def wait_to_begin(call: StepCall, slots: Slots | None, limited: LimitedTries | None = None) -> Exception | None:
+    """Wait until a try may begin, and take its slot. Return an error instead if a person has denied it more budget.
+
+    Raises:
+        Unwind, BranchStopped: as `Attempt.pass_boundary`.
+    """
+    attempt, branch = call.attempt, call.branch
+    expires_at = (
+        attempt.claim.state.expires_at if call.position == _FIRST_POSITION and _has_not_begun(attempt) else None
+    )
+    timer = None if expires_at is None else attempt.worker.clock.call_at(expires_at, partial(_expire, attempt))
+    try:
+        while True:
+            if timer is not None and _may_wait(call, slots):
+                attempt.journal.mark(_FIRST_POSITION, FirstStep(), FirstStep.WAITS)
+            await attempt.pass_boundary(branch, durable=True)
+            if (error := await pass_budget(attempt, branch, call.name)) is not None:
+                return error
+            if slots is not None and not (slots.take() or await _wait_for_slot(attempt, branch, slots)):
+                continue
+            if await _begin(call, slots, limited, may_expire=timer is not None):
+                return None
+            if limited is not None:
+                await _wait_for_turn(attempt, limited, expires_at)
+    finally:
+        if timer is not None:
+            timer.cancel()
+
+
+async def _begin(call: StepCall, slots: Slots | None, limited: LimitedTries | None, *, may_expire: bool) -> bool:
+    """Return whether a try that has its thread or process begins now. If it does not, release that."""
+    attempt, begins = call.attempt, False
+    try:
+        if slots is not None and attempt.worker.threads.is_exhausted:
+            attempt.gate.hold("shutdown")  # the run is parked, for another worker or for later
+        elif limited is None or await limited.take_slot():
+            needs_no_commit = not (may_expire or call.definition.options.at_most_once or attempt.claim.is_over)
+            begins = needs_no_commit or await _commit_start(call, may_expire=may_expire)
+    finally:
+        if slots is not None and not begins:
+            slots.release()
+    return begins
+
+
+async def _wait_for_turn(attempt: Attempt, limited: LimitedTries, expires_at: int | None) -> None:
+    await limited.wait_for_turn(until=expires_at)
+    if expires_at is not None:
+        _expire(attempt)
+
+
+def _may_wait(call: StepCall, slots: Slots | None) -> bool:
+    """Return whether its limit, a hold, a full pool or an ancestor's budget may keep a first step waiting."""
+    if call.definition.options.limit is not None:
+        return True
+    attempt, state = call.attempt, call.attempt.claim.state
+    shares_budget = state.parent is not None and is_limited(state.policy)
+    return attempt.gate.is_paused or shares_budget or (slots is not None and not slots.free)
+
+
+async def _wait_for_slot(attempt: Attempt, branch: Branch, slots: Slots) -> bool:
+    """Wait for a slot and take it. Return False, without a slot, if the step may no longer begin by then."""
+    scheduler, cancellation, running = attempt.scheduler, attempt.cancellation, attempt.worker.running
+    is_alone = cancellation.is_cleaning_up and not (slots.has_waiting(scheduler) or running.of(attempt.claim.key))
+    with cancellation.cleanup_clock_stopped(is_alone=is_alone), ExitStack() as unless_it_begins:
+        await slots.wait(scheduler, branch)
+        unless_it_begins.callback(slots.release)
+        if attempt.gate.is_blocked(branch):
+            return False
+        if attempt.worker.liveness.is_late:
+            end = scheduler.expect(is_busy=True, for_outcome=False)
+            try:
+                await attempt.pass_boundary(branch, durable=True)
+            finally:
+                end()
+        unless_it_begins.pop_all()
+        return True
+
+
+async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
+    """Commit what the next worker must know if the step is interrupted. Return whether it may still begin then."""
+    attempt, branch = call.attempt, call.branch
+    try:
+        has_waited = may_expire and attempt.history.markers.has(_FIRST_POSITION, FirstStep())
+        if has_waited:
+            attempt.journal.mark(_FIRST_POSITION, FirstStep(), FirstStep.BEGUN)
+        if call.definition.options.at_most_once:
+            attempt.journal.record(entry := start_entry(call))
+            attempt.out.set_starting(branch, entry)
+        if has_waited or call.definition.options.at_most_once:
+            await attempt.pass_boundary(branch, durable=True, waits_if_held=False)
+            if attempt.gate.is_blocked(branch):
+                return False
+        if may_expire:
+            _expire(attempt)
+            attempt.history.note_patch(_FIRST_POSITION, FirstStep.name, FirstStep.BEGUN)
+        if attempt.claim.is_over:
+            raise Unwind
+        attempt.out.set_starting(branch, None)
+        return True
+    finally:
+        if not attempt.claim.is_over:
+            attempt.out.withdraw_starts((branch,))
+
+
+def _has_not_begun(attempt: Attempt) -> bool:
+    """Return whether it is certain that no worker has begun the first step of a run."""
+    marked = attempt.history.markers.value_of(_FIRST_POSITION, FirstStep())
+    if marked is not None:
+        return marked == FirstStep.WAITS
+    return attempt.claim.state.chapter == 1 and attempt.history.counts["run.claimed"] == 1
+
+
+def _expire(attempt: Attempt) -> None:
+    """End a run whose first step has not begun, if it is too late for that."""
+    if hold_on(attempt.claim.state, attempt.worker.clock.now()) == "expiry" and attempt.claim.phase not in PARKED:
+        attempt.residence.leave(c.EndCancelled(attempt.claim.epoch, "expired", "expiry"))
