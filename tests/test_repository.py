@@ -74,7 +74,7 @@ DOORS = {
     "cryptography": ("server/outbound/push.py",),
     "sqlalchemy": (
         "_runtime/receipts/with_sqlalchemy.py",
-        "_postgres/caller_transaction.py",
+        "_postgres/caller/transaction.py",
         "testing/_with_sqlalchemy.py",
     ),
     "django": (

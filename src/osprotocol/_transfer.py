@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 
 from osprotocol._foundation.platform import system
-from osprotocol._postgres.address import Address
-from osprotocol._postgres.connection import Connection
-from osprotocol._postgres.connection import translated as server_errors
+from osprotocol._postgres.connections.address import Address
+from osprotocol._postgres.connections.connection import Connection
+from osprotocol._postgres.connections.connection import translated as server_errors
 from osprotocol._postgres.migrations import SCHEMA_VERSION, version_of
 from osprotocol._postgres.migrations import migrate as prepare_schema
 from osprotocol._postgres.queries import Queries

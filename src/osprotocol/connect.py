@@ -272,9 +272,9 @@ def target_of(url: str | None, token: str | None) -> Target:
 def _backend_of(address: str | None, here: Path) -> tuple[str, Path, Backend, Clock]:
     """What is below the engine, a file or a database that several machines share, and how it is shown to people."""
     if address is not None and is_postgres(address):
-        from osprotocol._postgres.address import read_address
         from osprotocol._postgres.backend import PostgresBackend
         from osprotocol._postgres.clock import ServerClock
+        from osprotocol._postgres.connections.address import read_address
         from osprotocol._transfer import save
 
         there = read_address(address)
@@ -341,7 +341,7 @@ def shown_url(address: str) -> str:
         check_path(address)
         return address
     require_postgres()
-    from osprotocol._postgres.address import read_address
+    from osprotocol._postgres.connections.address import read_address
 
     return read_address(address).shown
 

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from osprotocol import _transfer, connect, current_step, task
-from osprotocol._postgres.address import read_address
+from osprotocol._postgres.connections.address import read_address
 from tests.postgres.conftest import server  # noqa: F401 - a fixture
 from tests.postgres.harness import connect_shared, new_schema
 from tests.postgres.step_rows import count

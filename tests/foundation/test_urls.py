@@ -13,8 +13,8 @@ from pydantic import AnyUrl, HttpUrl, PostgresDsn
 from sqlalchemy import URL, make_url
 
 from osprotocol._foundation.urls import is_postgres, path_of, text_of
-from osprotocol._postgres.address import read_address
-from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.queries import Queries
 from osprotocol.cli import main
 from osprotocol.connect import _warn_of_root, connect, shown_url

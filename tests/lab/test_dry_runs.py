@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from osprotocol._postgres.dry_run import DryRun
-from osprotocol._postgres.read_cache import WriteLog, only_reads
+from osprotocol._postgres.commits.dry_run import DryRun
+from osprotocol._postgres.commits.read_cache import WriteLog, only_reads
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._sqlite.store import Store
 from osprotocol._sqlite.transaction import SqliteTransaction

@@ -8,7 +8,7 @@ from typing import Any
 
 from osprotocol._foundation.clock import SystemClock
 from osprotocol._lifecycle import commands as c
-from osprotocol._postgres.address import read_address
+from osprotocol._postgres.connections.address import read_address
 from osprotocol._postgres.store import Store
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import FunctionOperation, Transaction

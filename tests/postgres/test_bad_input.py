@@ -12,8 +12,9 @@ from sqlalchemy import make_url
 
 from osprotocol import connect
 from osprotocol._foundation.clock import SystemClock
-from osprotocol._postgres import connection, doctor, migrations
-from osprotocol._postgres.address import read_address
+from osprotocol._postgres import doctor, migrations
+from osprotocol._postgres.connections import connection
+from osprotocol._postgres.connections.address import read_address
 from osprotocol._postgres.store import Store
 from osprotocol.cli import main
 from osprotocol.errors import EngineError, InvalidOptionError, SchemaTooNewError

@@ -8,8 +8,8 @@ from contextlib import asynccontextmanager
 import pytest
 
 from osprotocol import Cancel, Context, connect, workflow
-from osprotocol._postgres.pipeline import Pipeline
-from osprotocol._postgres.transaction import OutdatedError
+from osprotocol._postgres.commits.transaction import OutdatedError
+from osprotocol._postgres.connections.pipeline import Pipeline
 from osprotocol.errors import CancelVetoedError
 from osprotocol.protocol.limit import Limit
 from tests.http.servers import PERSON, Served

@@ -7,7 +7,7 @@ import pytest
 
 from osprotocol import Context, RunOptions, connect, workflow
 from osprotocol._engine import change_router
-from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.connections.connection import Connection
 from osprotocol.workflow import known_workflows
 from tests.patience import PATIENCE_S
 from tests.postgres import test_traffic

@@ -10,8 +10,8 @@ from unittest.mock import patch
 
 import pytest
 
-from osprotocol._postgres.connection import Connection
-from osprotocol._postgres.transaction import PostgresTransaction
+from osprotocol._postgres.commits.transaction import PostgresTransaction
+from osprotocol._postgres.connections.connection import Connection
 from tests.engine.runs.chains import CHAINS, Costs, costs_of_chain, counting_calls
 from tests.postgres.harness import connect_shared, new_schema
 from tests.postgres.server import Server

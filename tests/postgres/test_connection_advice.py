@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import psycopg
 import pytest
 
-from osprotocol._postgres.connection import _why_not
+from osprotocol._postgres.connections.connection import _why_not
 from tests.certificates import server_context
 from tests.postgres.conftest import BINARIES
 from tests.postgres.server import Server, free_port

@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from osprotocol import connect
-from osprotocol._postgres import failover
-from osprotocol._postgres.address import read_address
-from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.connections import failover
+from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.queries import Queries
 from osprotocol.errors import SchemaTooNewError, StoreError
 from tests.postgres.harness import new_schema

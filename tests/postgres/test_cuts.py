@@ -10,7 +10,7 @@ import pytest
 from osprotocol import connect
 from osprotocol._foundation.clock import SystemClock
 from osprotocol._lifecycle import commands as c
-from osprotocol._postgres.address import read_address
+from osprotocol._postgres.connections.address import read_address
 from osprotocol._postgres.store import Store
 from osprotocol._store.transaction import Transaction
 from tests.lifecycle.situations import start_command

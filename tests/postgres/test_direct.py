@@ -13,8 +13,8 @@ import osprotocol
 from osprotocol import blocking, connect, task
 from osprotocol._blocking import direct
 from osprotocol._blocking.call import Call
-from osprotocol._postgres.connection import Connection
-from osprotocol._postgres.pipeline import Pipeline
+from osprotocol._postgres.connections.connection import Connection
+from osprotocol._postgres.connections.pipeline import Pipeline
 from osprotocol.errors import IdempotencyConflictError, RunFailedError, RunNotFoundError, StepTimedOutError
 from tests.postgres import test_blocking
 

@@ -12,8 +12,8 @@ import pytest
 
 from osprotocol import Client, Context, connect, workflow
 from osprotocol._foundation.clock import SystemClock
-from osprotocol._postgres import failover
-from osprotocol._postgres.address import read_address
+from osprotocol._postgres.connections import failover
+from osprotocol._postgres.connections.address import read_address
 from osprotocol._postgres.store import Store
 from osprotocol.errors import EngineError, RunNotFoundError
 from tests.postgres.server import Server

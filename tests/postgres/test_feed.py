@@ -11,10 +11,10 @@ from contextlib import closing
 import psycopg
 import pytest
 
-from osprotocol._postgres.listener import NotificationListener
+from osprotocol._postgres.changes.listener import NotificationListener
+from osprotocol._postgres.changes.watermark import UNKNOWN
+from osprotocol._postgres.commits.transaction import PostgresTransaction
 from osprotocol._postgres.store import Store
-from osprotocol._postgres.transaction import PostgresTransaction
-from osprotocol._postgres.watermark import UNKNOWN
 from osprotocol._store.queries import ALL_ROWS
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server

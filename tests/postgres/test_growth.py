@@ -15,9 +15,9 @@ from osprotocol import Client, Limit, RunOptions
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs import schedules
 from osprotocol._lifecycle import commands as c
-from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.commits.transaction import PostgresTransaction
+from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.queries import QUERIES
-from osprotocol._postgres.transaction import PostgresTransaction
 from osprotocol._store.transaction import Transaction
 from tests.postgres.harness import empty_databases
 from tests.postgres.server import Server

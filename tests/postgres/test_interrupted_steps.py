@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from osprotocol._postgres.address import read_address
+from osprotocol._postgres.connections.address import read_address
 from osprotocol._transfer import save
 from tests.postgres.clock import SharedClock
 from tests.postgres.harness import SharedClient, empty_databases

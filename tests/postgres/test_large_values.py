@@ -11,7 +11,7 @@ import pytest
 from osprotocol import Context, _transfer, connect, step, workflow
 from osprotocol._engine.runs import retention
 from osprotocol._lifecycle import commands as c
-from osprotocol._postgres.address import read_address
+from osprotocol._postgres.connections.address import read_address
 from osprotocol._postgres.doctor import examine
 from osprotocol._postgres.store import Store
 from osprotocol._store.transaction import Transaction

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from osprotocol import Context, connect, workflow
-from osprotocol._postgres import failover
+from osprotocol._postgres.connections import failover
 from osprotocol.errors import RequestNotFoundError, RunNotFoundError, StoreError
 from tests.postgres.pooler import PGBOUNCER, Pooler
 from tests.postgres.server import Server

@@ -12,7 +12,7 @@ import pytest
 
 from osprotocol import RunStatus
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS
-from osprotocol._postgres.address import read_address
+from osprotocol._postgres.connections.address import read_address
 from osprotocol._postgres.migrations import MIGRATIONS
 from osprotocol._postgres.queries import QUERIES, Queries
 from osprotocol._postgres.store import Store

@@ -16,8 +16,9 @@ from sqlalchemy.orm import sessionmaker
 from osprotocol import Client, Context, connect, task, workflow
 from osprotocol._client.engine_access import engine_of
 from osprotocol._lifecycle.commands import Cancel
-from osprotocol._postgres import doctor, replication
-from osprotocol._postgres.connection import Connection
+from osprotocol._postgres import doctor
+from osprotocol._postgres.connections import replication
+from osprotocol._postgres.connections.connection import Connection
 from osprotocol._runtime.receipts import with_sqlalchemy
 from osprotocol._runtime.receipts.table import Receipt
 from osprotocol._services.journal_cursor import JournalCursor

@@ -9,8 +9,8 @@ import pytest
 
 from osprotocol import Context, connect, workflow
 from osprotocol._definition.hooks import start_hooks, step_hooks
-from osprotocol._postgres import heartbeat, listener
-from osprotocol._postgres.pipeline import Pipeline
+from osprotocol._postgres.changes import heartbeat, listener
+from osprotocol._postgres.connections.pipeline import Pipeline
 from osprotocol._postgres.queries import Queries
 from osprotocol._store.thread import DatabaseThread
 from osprotocol.workflow import known_workflows

@@ -13,11 +13,11 @@ import psycopg
 import pytest
 
 from osprotocol import Context, _transfer, connect, workflow
-from osprotocol._postgres.address import read_address
-from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.connection import Connection
+from osprotocol._postgres.connections.settings import IDLE_TIMEOUT, REQUIRED
 from osprotocol._postgres.migrations import SCHEMA_VERSION, prepare
 from osprotocol._postgres.queries import Queries
-from osprotocol._postgres.settings import IDLE_TIMEOUT, REQUIRED
 from osprotocol._store.transaction import Transaction
 from tests.postgres.harness import new_schema
 from tests.postgres.pooler import PGBOUNCER, Pooler

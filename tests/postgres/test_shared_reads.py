@@ -9,8 +9,8 @@ import psycopg
 import pytest
 
 from osprotocol import Context, connect, current_step, step, workflow
+from osprotocol._postgres.connections.replication import Replication
 from osprotocol._postgres.reader import PostgresReader
-from osprotocol._postgres.replication import Replication
 from osprotocol.errors import StoreError
 from tests.postgres.harness import connect_shared, empty_databases
 from tests.postgres.pooler import PGBOUNCER, Pooler

@@ -6,8 +6,8 @@ import threading
 import pytest
 
 from osprotocol import Limit, RetryLater, _transfer, connect, task
-from osprotocol._postgres import failover
-from osprotocol._postgres.address import read_address
+from osprotocol._postgres.connections import failover
+from osprotocol._postgres.connections.address import read_address
 from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
 from tests.postgres.step_rows import count, is_empty
@@ -168,7 +168,7 @@ async def test_the_slot_of_a_backup_is_free_when_that_has_been_moved(server, url
     runs = await back_up_while_executing(carrier, url, tmp_path / "copy.db")
     moved = f"{server.url}?schema={new_schema()}"
     _transfer.move(tmp_path / "copy.db", read_address(moved))
-    monkeypatch.setattr("osprotocol._postgres.heartbeat.SILENT_S", 1)  # the copy lists its worker as alive
+    monkeypatch.setattr("osprotocol._postgres.changes.heartbeat.SILENT_S", 1)  # the copy lists its worker as alive
     async with connect(moved) as client:
         await continue_restored(client, runs)
         await finish(client, carrier, runs, moved)

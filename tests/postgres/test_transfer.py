@@ -10,7 +10,7 @@ import pytest
 
 from osprotocol import Context, Limit, _transfer, connect, step, workflow
 from osprotocol._engine.views.worker_details import read_worker_details
-from osprotocol._postgres.address import read_address
+from osprotocol._postgres.connections.address import read_address
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import EngineError, StoreError
 from tests.conformance.scenarios.stream import read

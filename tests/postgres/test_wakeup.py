@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from osprotocol._postgres.wakeup import Wakeup
+from osprotocol._postgres.changes.wakeup import Wakeup
 
 pytestmark = pytest.mark.postgres
 

@@ -90,7 +90,7 @@ async def test_a_dead_worker_does_not_use_up_the_time_for_a_cleanup(
     nursery: Nursery, url: str, ledger: Ledger, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The deadline passes before its death is noticed, and the next worker still gets the run."""
-    monkeypatch.setattr("osprotocol._postgres.heartbeat.SILENT_S", 2.5)
+    monkeypatch.setattr("osprotocol._postgres.changes.heartbeat.SILENT_S", 2.5)
     first = nursery.fork("work", url)
     async with connect(url, worker=False):
         hurried = gated.with_options(cancel=Cancel(graceful_timeout_ms=100))
@@ -106,7 +106,7 @@ async def test_a_worker_that_ends_hands_over_at_once(
     nursery: Nursery, url: str, ledger: Ledger, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Nobody waits until it would count as dead."""
-    monkeypatch.setattr("osprotocol._postgres.heartbeat.SILENT_S", 1e9)
+    monkeypatch.setattr("osprotocol._postgres.changes.heartbeat.SILENT_S", 1e9)
     first = nursery.fork("work", url)
     async with connect(url, worker=False) as asking:
         execution = await asking.create_run(gated, [str(ledger.path), str(tmp_path / "gate")]).start()

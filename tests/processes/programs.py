@@ -294,7 +294,7 @@ def work_while_files_are_read(path: str) -> None:
 
 def work_and_freeze_in_a_commit(url: str, ledger: str) -> None:
     """A worker on PostgreSQL that freezes once during a step, while its transaction locks its own row."""
-    from osprotocol._postgres.transaction import PostgresTransaction
+    from osprotocol._postgres.commits.transaction import PostgresTransaction
 
     execute, book = PostgresTransaction.execute, Ledger(Path(ledger))
 

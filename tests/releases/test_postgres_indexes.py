@@ -11,7 +11,7 @@ import pytest
 
 from osprotocol import connect, task
 from osprotocol._postgres import doctor, indexes, migrations
-from osprotocol._postgres.address import read_address
+from osprotocol._postgres.connections.address import read_address
 from osprotocol.cli import main
 from osprotocol.errors import StoreError
 from tests.patience import PATIENCE_S

@@ -8,8 +8,8 @@ import pytest
 
 from osprotocol import __version__, connect
 from osprotocol._postgres import migrations
-from osprotocol._postgres.address import read_address
-from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.indexes import IndexBuilder
 from osprotocol.errors import StoreError
 from tests.patience import PATIENCE_S

@@ -21,7 +21,7 @@ from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.state import RunState
-from osprotocol._postgres.wakeup import CallerWakeup
+from osprotocol._postgres.changes.wakeup import CallerWakeup
 from osprotocol._store.interface import Store
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._tracing.provider import current_tracer

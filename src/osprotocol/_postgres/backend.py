@@ -6,8 +6,8 @@ from pathlib import Path
 
 from osprotocol._engine.backend import Backend
 from osprotocol._foundation.clock import Clock
-from osprotocol._postgres.address import Address
-from osprotocol._postgres.change_queue import ChangeQueue
+from osprotocol._postgres.changes.change_queue import ChangeQueue
+from osprotocol._postgres.connections.address import Address
 from osprotocol._postgres.store import Save, Store
 
 

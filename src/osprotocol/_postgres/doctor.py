@@ -6,8 +6,8 @@ import contextlib
 from collections.abc import Callable, Collection, Iterator
 
 from osprotocol._foundation.clock import stand_still
-from osprotocol._postgres.address import Address, read_address
-from osprotocol._postgres.connection import CANCELLED, Connection, translated
+from osprotocol._postgres.connections.address import Address, read_address
+from osprotocol._postgres.connections.connection import CANCELLED, Connection, translated
 from osprotocol._postgres.indexes import ADVICE, unfinished_indexes
 from osprotocol._postgres.migrations import SCHEMA_VERSION, version_of
 from osprotocol._postgres.queries import Queries

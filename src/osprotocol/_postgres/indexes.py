@@ -8,10 +8,10 @@ from collections.abc import Callable
 from contextlib import closing
 
 from osprotocol._postgres import migrations
-from osprotocol._postgres.address import Address
-from osprotocol._postgres.connection import Connection, translated
+from osprotocol._postgres.connections.address import Address
+from osprotocol._postgres.connections.connection import Connection, translated
+from osprotocol._postgres.connections.settings import NO_TIMEOUTS, no_session_timeouts, set_config
 from osprotocol._postgres.queries import Queries
-from osprotocol._postgres.settings import NO_TIMEOUTS, no_session_timeouts, set_config
 from osprotocol.errors import EngineError, StoreError
 
 ADVICE = "run 'osp migrate' as the owner of the tables, without a pooler"

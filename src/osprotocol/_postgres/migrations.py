@@ -11,8 +11,8 @@ from typing import NamedTuple
 from psycopg import errors, sql
 
 from osprotocol._foundation.clock import monotonic_s, stand_still
-from osprotocol._postgres.address import Address, read_address
-from osprotocol._postgres.connection import Connection, translated
+from osprotocol._postgres.connections.address import Address, read_address
+from osprotocol._postgres.connections.connection import Connection, translated
 from osprotocol._postgres.queries import Queries
 from osprotocol._store.queries import read_sql
 from osprotocol.errors import EngineError, SchemaTooNewError, StoreError

@@ -18,25 +18,25 @@ from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import RunState
-from osprotocol._postgres.address import Address
-from osprotocol._postgres.arrays import texts
-from osprotocol._postgres.caller_commits import CallerCommits
-from osprotocol._postgres.caller_transaction import add_starters, find_joined, query_on, store_start
-from osprotocol._postgres.connection import CANCELLED, Connection, failure_of, log_repeat
-from osprotocol._postgres.failover import Failover, open_first_connection
-from osprotocol._postgres.follower import Follower
-from osprotocol._postgres.heartbeat import Heartbeat
+from osprotocol._postgres.caller.commits import CallerCommits
+from osprotocol._postgres.caller.transaction import add_starters, find_joined, query_on, store_start
+from osprotocol._postgres.changes.follower import Follower
+from osprotocol._postgres.changes.heartbeat import Heartbeat
+from osprotocol._postgres.changes.listener import NotificationListener
+from osprotocol._postgres.changes.notify_payload import NotifyPayload
+from osprotocol._postgres.commits.keys import Keys
+from osprotocol._postgres.commits.transaction import OutdatedError, PostgresTransaction, WrongAssumptionError
+from osprotocol._postgres.connections.address import Address
+from osprotocol._postgres.connections.arrays import texts
+from osprotocol._postgres.connections.connection import CANCELLED, Connection, failure_of, log_repeat
+from osprotocol._postgres.connections.failover import Failover, open_first_connection
+from osprotocol._postgres.connections.pipeline import Binary, Result, SqlStatement
+from osprotocol._postgres.connections.settings import NO_TIMEOUTS, idle_timeout_after
+from osprotocol._postgres.connections.write_connections import WriteConnections
 from osprotocol._postgres.indexes import IndexBuilder, unfinished_indexes
-from osprotocol._postgres.keys import Keys
-from osprotocol._postgres.listener import NotificationListener
 from osprotocol._postgres.migrations import migrate
-from osprotocol._postgres.notify_payload import NotifyPayload
-from osprotocol._postgres.pipeline import Binary, Result, SqlStatement
 from osprotocol._postgres.queries import DIALECT, Queries
 from osprotocol._postgres.reader import PostgresReader
-from osprotocol._postgres.settings import NO_TIMEOUTS, idle_timeout_after
-from osprotocol._postgres.transaction import OutdatedError, PostgresTransaction, WrongAssumptionError
-from osprotocol._postgres.write_connections import WriteConnections
 from osprotocol._store.fork_guard import ForkGuard
 from osprotocol._store.interface import CommitBatch, merge_changes
 from osprotocol._store.transaction import Change, Operation, Transaction

@@ -11,7 +11,7 @@ from osprotocol.django.transactions import AfterCommit, _is_committed_by_hand, _
 from osprotocol.errors import InvalidOptionError
 
 if TYPE_CHECKING:
-    from osprotocol._postgres.caller_status import Status
+    from osprotocol._postgres.caller.status import Status
 
 
 def can_ask_server(connection: Any) -> bool:

@@ -92,7 +92,7 @@ def _joins(starts: Starts, connection: Any) -> bool:
             return False
         if engine.store.path is not None:  # a test client can follow a transaction that has no ``on_commit``
             return is_manual and engine.store.pending_starts is not None
-        from osprotocol._postgres.caller_transaction import can_store_on
+        from osprotocol._postgres.caller.transaction import can_store_on
 
         known = _can_join.setdefault(engine, {})
         if place not in known:

@@ -8,10 +8,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from osprotocol._foundation.extras import require_extra
-from osprotocol._postgres.caller_kinds import call_as_caller, kind_of, reject_async, usable_kind_of
+from osprotocol._postgres.caller.kinds import call_as_caller, kind_of, reject_async, usable_kind_of
 
 if TYPE_CHECKING:
-    from osprotocol._postgres.caller_status import Server, Status
+    from osprotocol._postgres.caller.status import Server, Status
 
 
 class CallerTransaction(Protocol):
@@ -49,7 +49,7 @@ class CallerTransactions:
         found: CallerTransaction
         kind = usable_kind_of(connection)
         if kind == "async psycopg":
-            from osprotocol._postgres.caller_status import parameters_of, read_position
+            from osprotocol._postgres.caller.status import parameters_of, read_position
 
             position = await read_position(connection)
             found = self._server(parameters_of(connection)).transaction_at(position)
@@ -91,13 +91,13 @@ class CallerTransactions:
     def _on_server(self, connection: Any, way_in: Any) -> CallerTransaction:
         """Let PostgreSQL follow the transaction. `way_in` is the driver's connection, or the parameters of one."""
         require_extra("postgres", "a start in a transaction of PostgreSQL")
-        from osprotocol._postgres.caller_status import parameters_of, read_position
+        from osprotocol._postgres.caller.status import parameters_of, read_position
 
         position = read_position(connection)
         return self._server(way_in if isinstance(way_in, dict) else parameters_of(way_in)).transaction_at(position)
 
     def _server(self, parameters: dict[str, Any]) -> Server:
-        from osprotocol._postgres.caller_status import Server
+        from osprotocol._postgres.caller.status import Server
 
         name = repr(parameters)
         with self._lock:

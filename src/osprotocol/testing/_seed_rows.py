@@ -156,7 +156,7 @@ def _snapshot_of_file(path: Path) -> Iterator[Select]:
 
 @contextmanager
 def _snapshot_of_schema(address: Any) -> Iterator[Select]:
-    from osprotocol._postgres import connection
+    from osprotocol._postgres.connections import connection
     from osprotocol._postgres.queries import Queries
 
     with (

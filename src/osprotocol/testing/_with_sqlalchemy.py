@@ -12,7 +12,7 @@ from sqlalchemy.orm import Session, scoped_session
 from sqlalchemy.sql.expression import SavepointClause
 
 if TYPE_CHECKING:
-    from osprotocol._postgres.caller_status import Status
+    from osprotocol._postgres.caller.status import Status
 
 
 def connection_of(given: Any) -> tuple[Connection, Session | None]:

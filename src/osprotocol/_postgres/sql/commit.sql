@@ -1,4 +1,4 @@
--- The parts of the one statement that a commit is; `statement.py` puts those together that have rows.
+-- The parts of the one statement that a commit is; `commits/statement.py` puts those together that have rows.
 -- {rows} are arrays, taken apart as `d`, or the values of one row. {runs_taken} and {requests_taken} set each column to
 -- what was sent.
 

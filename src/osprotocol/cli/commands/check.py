@@ -69,7 +69,7 @@ async def _database_file(session: Session) -> AsyncIterator[Path]:
     path = session.database()
     if path is None:
         require_postgres()
-        from osprotocol._postgres.address import read_address
+        from osprotocol._postgres.connections.address import read_address
         from osprotocol._transfer import save
 
         with tempfile.TemporaryDirectory(prefix="osp-check-") as folder:

@@ -44,7 +44,7 @@ async def move(
     if not is_postgres(target):
         raise CommandError("URL is not valid; use postgresql://USER@HOST/DATABASE")
     require_postgres()
-    from osprotocol._postgres.address import read_address
+    from osprotocol._postgres.connections.address import read_address
     from osprotocol._transfer import move as move_all
 
     address = read_address(target)
@@ -108,7 +108,7 @@ async def migrate(
     if not session.is_shared:
         raise CommandError("choose a PostgreSQL database with --db; a database file is upgraded at the next start")
     require_postgres()
-    from osprotocol._postgres.address import read_address
+    from osprotocol._postgres.connections.address import read_address
     from osprotocol._postgres.indexes import IndexBuilder
     from osprotocol._postgres.migrations import prepare
 

@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 import psycopg
 
-from osprotocol._postgres.caller_transaction import execute_on
+from osprotocol._postgres.caller.transaction import execute_on
 from osprotocol._store.queries import read_queries
 from osprotocol.errors import EngineError
 

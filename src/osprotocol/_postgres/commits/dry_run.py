@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Final, Literal, NoReturn, TypeVar
 
 from osprotocol._lifecycle.state import Event
-from osprotocol._postgres.read_cache import WriteLog, only_reads
+from osprotocol._postgres.commits.read_cache import WriteLog, only_reads
 from osprotocol._store.reader import Need, Unfetched
 from osprotocol._store.transaction import Cache, Transaction
 

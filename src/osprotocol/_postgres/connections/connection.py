@@ -20,11 +20,10 @@ from psycopg.types.numeric import Int8Dumper
 from psycopg.types.string import StrDumper
 
 from osprotocol._foundation.clock import monotonic_s
-from osprotocol._postgres.address import ESCAPES, Address
-from osprotocol._postgres.arrays import NO_NUL, Numbers, NumbersDumper, Texts, TextsDumper
-from osprotocol._postgres.pipeline import Dumped, Pipeline, Result, SqlStatement
-from osprotocol._postgres.queries import Queries
-from osprotocol._postgres.settings import (
+from osprotocol._postgres.connections.address import ESCAPES, Address
+from osprotocol._postgres.connections.arrays import NO_NUL, Numbers, NumbersDumper, Texts, TextsDumper
+from osprotocol._postgres.connections.pipeline import Dumped, Pipeline, Result, SqlStatement
+from osprotocol._postgres.connections.settings import (
     KEPT_PLANS,
     NO_TIMEOUTS,
     REQUIRED,
@@ -32,6 +31,7 @@ from osprotocol._postgres.settings import (
     no_session_timeouts,
     set_config,
 )
+from osprotocol._postgres.queries import Queries
 from osprotocol.errors import EngineError, OSProtocolError, StorageFullError, StoreError
 
 _OLDEST_SERVER = 14

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from osprotocol._postgres.wakeup import Wakeup
+from osprotocol._postgres.changes.wakeup import Wakeup
 from osprotocol._store.transaction import Change
 
 

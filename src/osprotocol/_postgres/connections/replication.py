@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from osprotocol._foundation.clock import monotonic_s
-from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.connections.connection import Connection
 
 _TRUSTED_S: Final = 3.0
 """How long we rely on having seen no synchronous standby: a reload can add one. Each heartbeat looks again."""

@@ -7,10 +7,10 @@ from collections.abc import Callable
 from typing import Final
 
 from osprotocol._foundation.clock import Clock, monotonic_s
-from osprotocol._postgres.arrays import numbers
 from osprotocol._postgres.clock import ServerClock
-from osprotocol._postgres.connection import Connection
-from osprotocol._postgres.replication import Replication
+from osprotocol._postgres.connections.arrays import numbers
+from osprotocol._postgres.connections.connection import Connection
+from osprotocol._postgres.connections.replication import Replication
 from osprotocol._runtime.versions import silent_since
 
 BEAT_S: Final = 1.5

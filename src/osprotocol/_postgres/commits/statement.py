@@ -16,8 +16,8 @@ from osprotocol._lifecycle.state import (
     RunState,
     reader_of,
 )
-from osprotocol._postgres.arrays import cells, numbers, texts
-from osprotocol._postgres.pipeline import Binary, SqlStatement
+from osprotocol._postgres.connections.arrays import cells, numbers, texts
+from osprotocol._postgres.connections.pipeline import Binary, SqlStatement
 from osprotocol._postgres.queries import QUERIES, with_schema
 from osprotocol._store.altered import Altered
 from osprotocol._store.queries import read_queries

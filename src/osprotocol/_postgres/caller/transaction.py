@@ -19,8 +19,8 @@ from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.policy import Quota, parse_policy, with_starters
 from osprotocol._lifecycle.state import RUN_COLUMNS, Decision, Event, RunState, row_of
-from osprotocol._postgres.caller_commits import CallerCommits
-from osprotocol._postgres.caller_kinds import call_as_caller, kind_of, usable_kind_of
+from osprotocol._postgres.caller.commits import CallerCommits
+from osprotocol._postgres.caller.kinds import call_as_caller, kind_of, usable_kind_of
 from osprotocol._store.queries import read_queries, scalar
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.rows import checksum

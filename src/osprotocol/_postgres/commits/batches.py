@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from functools import cache
 from typing import Any
 
-from osprotocol._postgres.arrays import numbers, texts
+from osprotocol._postgres.connections.arrays import numbers, texts
 from osprotocol._postgres.queries import QUERIES
 from osprotocol._store.reader import Need
 

@@ -10,7 +10,7 @@ from math import inf
 from typing import Final
 
 from osprotocol._foundation.clock import monotonic_s, stand_still
-from osprotocol._postgres.connection import Connection, CutError, translated
+from osprotocol._postgres.connections.connection import Connection, CutError, translated
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.errors import EngineError, StoreError
 

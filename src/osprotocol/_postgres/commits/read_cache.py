@@ -7,8 +7,8 @@ from collections.abc import Iterable, Sequence
 from functools import cache
 from typing import Any, Final
 
-from osprotocol._postgres.batches import rows_by_need
-from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.commits.batches import rows_by_need
+from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.queries import QUERIES
 from osprotocol._store.reader import Need
 

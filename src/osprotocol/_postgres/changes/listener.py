@@ -17,12 +17,12 @@ from typing import Final
 import psycopg
 
 from osprotocol._foundation.clock import monotonic_s
-from osprotocol._postgres.address import Address
-from osprotocol._postgres.connection import Connection, failure_of
-from osprotocol._postgres.heartbeat import BEAT_S, Heartbeat
-from osprotocol._postgres.notify_payload import NotifyPayload, parse_payloads
-from osprotocol._postgres.wakeup import Wakeup
-from osprotocol._postgres.watermark import Watermark
+from osprotocol._postgres.changes.heartbeat import BEAT_S, Heartbeat
+from osprotocol._postgres.changes.notify_payload import NotifyPayload, parse_payloads
+from osprotocol._postgres.changes.wakeup import Wakeup
+from osprotocol._postgres.changes.watermark import Watermark
+from osprotocol._postgres.connections.address import Address
+from osprotocol._postgres.connections.connection import Connection, failure_of
 from osprotocol._tracing.error_log import ErrorLog
 
 _SEND_EVERY_S: Final = 0.002

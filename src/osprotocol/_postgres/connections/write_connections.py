@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from osprotocol._foundation.clock import monotonic_s
-from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.connections.connection import Connection
 
 _IDLE_S = 3.0
 

@@ -10,7 +10,7 @@ import threading
 from typing import Final, NamedTuple
 
 from osprotocol._foundation.clock import monotonic_s, stand_still
-from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.connections.connection import Connection
 
 _COMMIT_S: Final = 0.2
 """A transaction that stays open for longer is an application's own, which at most starts runs."""

@@ -1,0 +1,1 @@
+"""Starts with ``connection=``, which store a run in the application's own transaction."""
