@@ -66,7 +66,8 @@ def test_a_value_stays_while_anybody_has_it(server: Server) -> None:
                     key = start(store, run, value)
                     if store.loop_reader.value(value[12:76]) != value.data:
                         missing.append(run)
-                    group = commit(store, partial(retention.delete, asked=[(store.loop_reader.load(key), None)]))
+                    request = retention.DeleteRequest(store.loop_reader.load(key), None)
+                    group = commit(store, partial(retention.delete, requests=[request]))
                     assert group.operations[0].result == [None]
             except BaseException as error:  # noqa: BLE001 - told by the test
                 errors.append(error)

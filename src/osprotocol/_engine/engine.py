@@ -644,7 +644,7 @@ class EmbeddedEngine:
     async def delete(self, run_id: str) -> None:
         run, who = await self.find(run_id), acting.get()
         self.run_logs.flush()
-        await self.writer.execute_grouped(retention.delete, (run, who), force_sync=True)
+        await self.writer.execute_grouped(retention.delete, retention.DeleteRequest(run, who), force_sync=True)
         self.router.notify_deleted()
 
     async def prune(

@@ -1,4 +1,11 @@
-"""Deletes and prunes whole runs."""
+"""Deletes whole runs: by their id, in a prune, or once their retention period has passed.
+
+Each deletion takes `_DELETION_LOCK`, and then has three stages:
+
+1. `retention_facts` reads the facts about the runs.
+2. `retention_plan` decides from them which runs may be deleted. It also defines the terms, such as family and heir.
+3. `_delete_runs` deletes those runs. Only this stage changes them.
+"""
 
 from __future__ import annotations
 
@@ -7,20 +14,24 @@ import logging
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
+from typing import NamedTuple
 
 from osprotocol._engine.runs import admission, deleted_ticks, reapproval
+from osprotocol._engine.runs.retention_facts import (
+    ReferenceReader,
+    read_families_to_prune,
+    read_family_to_delete,
+    read_predecessor,
+    read_remaining_relatives,
+)
+from osprotocol._engine.runs.retention_plan import DeletionPlan, Obstacle, find_obstacle, plan_deletion, plan_heirs
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STEP_LIMITS
 from osprotocol._lifecycle.interrupts import counts_as
-from osprotocol._lifecycle.notices import LIKE_VETO
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import check_not_decided
 from osprotocol._store import message_scope
-from osprotocol._store.consumers import active_consumers, has_unread_events
 from osprotocol._store.interface import Store
-from osprotocol._store.queries import ALL_ROWS
-from osprotocol._store.reader import last_successor
-from osprotocol._store.rows import RUN_KEY
 from osprotocol._store.tallies import count_deleted
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.transaction import REPLY_KEPT_US, Transaction
@@ -34,9 +45,8 @@ from osprotocol.errors import (
     StoreError,
 )
 from osprotocol.protocol._pruning import KeptReason
-from osprotocol.protocol.run import RunStatus
 
-_DELETING = "outlived runs"
+_DELETION_LOCK = "outlived runs"
 """The lock of all deletions: they write no event that would conflict."""
 _TOUCHED_CHARACTERS = 32_768
 _DELETE_QUERIES = (
@@ -54,122 +64,157 @@ _DELETE_QUERIES = (
     "delete_abandoned_deliveries",
 )
 _ERASE_QUERIES = ("erase_replies", "delete_audit_texts")
-"""These take the id of a run, and the others its key."""
+"""These take the id of a run, and `_DELETE_QUERIES` its key."""
 
 _log = logging.getLogger("osprotocol")
 
 
-def delete(transaction: Transaction, asked: list[tuple[RunState, Acting | None]]) -> list[Exception | None]:
-    """Remove final runs and their children, each for a person. Return why a run stays, or None."""
-    dependents = _Dependents()
+class DeleteRequest(NamedTuple):
+    """A person's request to delete a run with its children."""
 
-    def check(transaction: Transaction, one: tuple[RunState, Acting | None]) -> set[int] | Exception:
-        try:
-            return _deletable_family(transaction, one[0].key, one[0].id, one[1], dependents)
-        except OSProtocolError as error:
-            if isinstance(error, transaction.failures):
-                raise
-            return error
-
-    transaction.lock(_DELETING)
-    removed, answered, outcomes = set[int](), set[object](), list[Exception | None]()
-    for (run, who), family in zip(asked, transaction.for_each(check, asked), strict=True):
-        if who is not None and who.reply_key is not None and who.reply_key in answered:
-            family = DuplicateRequestError(who.reply_key)
-        if isinstance(family, Exception) or run.key in removed:
-            outcomes.append(family if isinstance(family, Exception) else RunNotFoundError(run.id))
-            continue
-        _audit_decisions(transaction, family - removed, who)
-        transaction.audit("run.delete", who, run.id, {"runs": len(family - removed)}, by=operating_system_user())
-        removed |= family
-        answered.add(who and who.reply_key)
-        outcomes.append(None)
-    if removed:
-        _remove(transaction, removed)
-    return outcomes
+    run: RunState
+    actor: Acting | None  # None for the user of this process
 
 
-def _deletable_family(
-    transaction: Transaction, key: int, run: str, who: Acting | None, dependents: _Dependents
-) -> set[int]:
-    """Return the keys of a run and its children.
+def delete(transaction: Transaction, requests: list[DeleteRequest]) -> list[Exception | None]:
+    """Delete final runs with their children. Return for each request the error that rejects it, or None."""
+    transaction.lock(_DELETION_LOCK)
+    checked = transaction.for_each(partial(_members_or_error, ReferenceReader(cutoff=None)), requests)
 
-    Raises:
-        InvalidTransitionError: it, or a child of it, is not final; or an unfinished run may still continue it.
-        RunNotFoundError: another caller removed it meanwhile.
-    """
-    transaction.check_reply(who)
-    family = transaction.rows("family", key)
-    if not family:
-        raise RunNotFoundError(run)
-    for _, run_id, ended_at in family:
-        if ended_at is None:
-            raise InvalidTransitionError(run_id, "delete", "not final", "it has not ended; cancel it first")
-    members = {member for member, _, _ in family}
-    transaction.preload(members)
-    dependent = dependents.find(transaction, members)
-    if dependent is not None:
-        raise InvalidTransitionError(run, "delete", "still needed", f"unfinished run {dependent} may need it")
-    if transaction.is_dry:
-        _audit_decisions(transaction, members, who)  # for its reads
-    return members
+    deleted: set[int] = set()
+    used_reply_keys: set[str] = set()
+    errors: list[Exception | None] = []
+    for (run, actor), members in zip(requests, checked, strict=True):
+        reply_key = None if actor is None else actor.reply_key
+        if reply_key is not None and reply_key in used_reply_keys:
+            errors.append(DuplicateRequestError(reply_key))
+        elif isinstance(members, Exception):
+            errors.append(members)
+        elif run.key in deleted:  # by an earlier request of this batch
+            errors.append(RunNotFoundError(run.id))
+        else:
+            added = members - deleted
+            _audit_deleted_decisions(transaction, added, actor)
+            transaction.audit("run.delete", actor, run.id, {"runs": len(added)}, by=operating_system_user())
+            deleted |= members
+            if reply_key is not None:
+                used_reply_keys.add(reply_key)
+            errors.append(None)
+    if deleted:
+        _delete_runs(transaction, deleted)
+    return errors
+
+
+def _members_or_error(
+    references: ReferenceReader, transaction: Transaction, request: DeleteRequest
+) -> set[int] | Exception:
+    """Return the keys of the runs that a request deletes, or the error that rejects it. Writes nothing."""
+    try:
+        transaction.check_reply(request.actor)
+        family = read_family_to_delete(transaction, request.run.key, references)
+        if (obstacle := find_obstacle(family, cutoff=None)) is not None:
+            return _error_for(obstacle, request.run.id)
+        if transaction.is_dry:
+            # A dry run collects reads for one round trip. Add those that `_audit_deleted_decisions` will make.
+            reapproval.decided_children(transaction, family.members)
+    except OSProtocolError as error:
+        if isinstance(error, transaction.failures):
+            raise  # it fails the whole batch
+        return error
+    return family.members
+
+
+def _error_for(obstacle: Obstacle, run_id: str) -> OSProtocolError:
+    """Return the error that tells a person why a run cannot be deleted. No webhook holds up such a deletion."""
+    if obstacle.kind == "missing":  # another caller has deleted it meanwhile
+        return RunNotFoundError(run_id)
+    if obstacle.kind == "unfinished":
+        return InvalidTransitionError(obstacle.run_id, "delete", "not final", "it has not ended; cancel it first")
+    return InvalidTransitionError(run_id, "delete", "still needed", f"unfinished run {obstacle.run_id} may need it")
 
 
 def prune(
     transaction: Transaction, keys: Sequence[int], before: int, who: Acting | None
 ) -> tuple[int, dict[int, KeptReason]]:
-    """Remove some runs that ended before an instant, with their children. Return their number, and why others stay.
+    """Delete some runs with their children. Return how many runs that were, and why each of the other `keys` stays.
 
-    Runs stay if another run needs them, or a webhook has yet to read their events.
+    The caller has chosen runs that ended before the instant `before`. A run stays if another run needs it, or a webhook
+    has yet to read its events.
     """
-    transaction.lock(_DELETING)
-    removed, unread = _remove_unneeded(transaction, keys, before, who)
-    if removed:
-        transaction.audit("runs.prune", who, None, {"runs": len(removed)}, by=operating_system_user())
-    return len(removed), {key: "webhook" if key in unread else "needed" for key in keys if key not in removed}
+    transaction.lock(_DELETION_LOCK)
+    plan = plan_deletion(read_families_to_prune(transaction, keys, cutoff=before), cutoff=before)
+    _apply_prune(transaction, plan, who)
+    if plan.deleted:
+        transaction.audit("runs.prune", who, None, {"runs": len(plan.deleted)}, by=operating_system_user())
+    reason_by_key: dict[int, KeptReason] = {
+        key: "webhook" if obstacle.kind == "webhook" else "needed" for key, obstacle in plan.obstacle_by_root.items()
+    }
+    return len(plan.deleted), reason_by_key
 
 
-def prune_outlived(transaction: Transaction, most: int) -> None:
-    """Remove the first runs whose ``keep`` has passed. Those that `prune` would leave are tried again later."""
-    transaction.lock(_DELETING)
-    keys, removed = transaction.keys("outlived_runs", transaction.now, most), set[int]()
+def delete_expired_runs(transaction: Transaction, limit: int) -> None:
+    """Delete up to `limit` runs whose retention period (``keep=``) has passed, with their children.
+
+    A run that another run or a webhook still needs is kept, and checked again later.
+    """
+    transaction.lock(_DELETION_LOCK)
+    keys = transaction.keys("outlived_runs", transaction.now, limit)
+    deleted: set[int] = set()
     with transaction.isolated("cannot delete the runs whose keep= has passed"), transaction.savepoint():
-        removed, _ = _remove_unneeded(transaction, keys, 0, None)
-    transaction.change_many("keep_longer", ((key, transaction.now) for key in keys if key not in removed))
+        # Each run has its own retention period, so any retry that still exists counts as one that stays.
+        plan = plan_deletion(read_families_to_prune(transaction, keys, cutoff=0), cutoff=0)
+        _apply_prune(transaction, plan, None)
+        deleted = plan.deleted
+    transaction.change_many("keep_longer", ((key, transaction.now) for key in keys if key not in deleted))
 
 
-def _remove_unneeded(
-    transaction: Transaction, keys: Sequence[int], before: int, who: Acting | None
-) -> tuple[set[int], set[int]]:
-    """Return the runs that were removed, and those that stay for a webhook."""
-    transaction.prefetch("family", ((key,) for key in keys))
-    families = [transaction.rows("family", key) for key in keys]
-    ended = [{key for key, _, _ in one} for one in families if all(at is not None for _, _, at in one)]
-    webhooks, candidates = active_consumers(transaction), [key for family in ended for key in family]
-    transaction.preload(candidates)
-    _prefetch_neighbors(transaction, candidates)
-    transaction.prefetch("types_of_run_since", ((key, one.cursor, ALL_ROWS) for key in candidates for one in webhooks))
-    ended = [family for family in ended if not any(has_unread_events(transaction, key, webhooks) for key in family)]
-    dependents = transaction.for_each(_Dependents(before).find, ended)
-    members = {key for family, dependent in zip(ended, dependents, strict=True) if dependent is None for key in family}
-    if members:
-        _audit_decisions(transaction, members, who)
-        count_deleted(transaction, map(transaction.state, members))
-        _remove(transaction, members)
-    return members, set(candidates).difference(*ended)
+def _apply_prune(transaction: Transaction, plan: DeletionPlan, actor: Acting | None) -> None:
+    """Delete the runs of a plan. Recent failures among them are tallied, so that they still count as incidents."""
+    if plan.deleted:
+        _audit_deleted_decisions(transaction, plan.deleted, actor)
+        count_deleted(transaction, map(transaction.state, plan.deleted))
+        _delete_runs(transaction, plan.deleted)
 
 
-def _prefetch_neighbors(transaction: Transaction, keys: Sequence[int]) -> None:
-    """Prefetch the sources and successors of some runs. Dry runs would find those of a chain only one at a time."""
-    states = list(map(transaction.state, keys))
-    sources = [decode(state.origin)["runId"] for state in states if state.origin is not None]
-    _prefetch_runs(transaction, [*sources, *(state.successor for state in states if state.successor)])
-    transaction.prefetch("family", ((state.key,) for state in states if state.successor))  # loads made them stale
+def _audit_deleted_decisions(transaction: Transaction, deleted: set[int], actor: Acting | None) -> None:
+    """Write an audit record for each deleted child run whose decisions a fork of another run would ask for again."""
+    actor = actor and replace(actor, reply_key=None)  # the caller's own record answers a repeated request
+    for run_id in reapproval.decided_children(transaction, deleted):
+        transaction.audit("decisions.delete", actor, run_id, by=operating_system_user())
 
 
-def _prefetch_runs(transaction: Transaction, run_ids: Sequence[str]) -> None:
-    rows = transaction.prefetch("load_run_by_id", ((run_id,) for run_id in run_ids))
-    transaction.preload(row[RUN_KEY] for row in rows)
+def _delete_runs(transaction: Transaction, deleted: set[int]) -> None:
+    """Delete the rows of whole families, and update what refers to them. It checks nothing: the plan has done that."""
+    keys = sorted(deleted)
+    transaction.for_each(partial(_unlink_from_predecessor, deleted), keys)
+    runs = [transaction.state(key) for key in deleted]
+
+    # These need the rows of the runs, so they come first.
+    deleted_ticks.record(transaction, runs)
+    message_scope.detach(transaction, runs)
+    message_scope.erase(transaction, runs)
+    heir_by_id = plan_heirs(runs, read_remaining_relatives(transaction, runs))
+    quotas = admission.Quotas(admission.rows_in(transaction))
+    transaction.execute("forget_deleted_starts", transaction.now)
+    admission.remember_starts(transaction, runs, quotas)
+
+    key_rows = [(key,) for key in keys]
+    for query in _DELETE_QUERIES:
+        transaction.change_many(query, key_rows)
+    # A process of an earlier release may have ended the runs, and left their waits.
+    transaction.change_many("delete_step_waits", ((run.key,) for run in runs if run.format >= STEP_LIMITS))
+    transaction.change_many("move_starts", sorted(heir_by_id.items()))
+    for query in _ERASE_QUERIES:
+        transaction.change_many(query, sorted((run.id,) for run in runs))
+    transaction.release_holders(keys)
+    transaction.leave_tombstone(len(keys))
+
+
+def _unlink_from_predecessor(deleted: set[int], transaction: Transaction, key: int) -> None:
+    """Clear the successor of a deleted run's predecessor, if that run remains."""
+    predecessor = read_predecessor(transaction, transaction.state(key))
+    if predecessor is not None and predecessor.key not in deleted:
+        transaction.apply(predecessor.key, c.ForgetSuccessor())
 
 
 def forget_expired(transaction: Transaction) -> None:
@@ -202,171 +247,6 @@ async def reclaim_space(store: Store, thread: DatabaseThread) -> None:
         _log.warning("cannot give the space of the pruned runs back, so new runs reuse it: %s", outcome)
     elif isinstance(outcome, Exception):
         raise outcome
-
-
-class _Dependents:
-    """Finds the runs that need families. It remembers earlier retries, so use it only until something is deleted.
-
-    Args:
-        before: when pruning, the instant before which runs count as old.
-    """
-
-    def __init__(self, before: int | None = None) -> None:
-        self._before = before
-        self._dependent_by_key: dict[int, str | None] = {}  # of a run's family, or of one that it is a retry of
-        self._unfinished_copy_by_seed: dict[str, str | None] = {}
-        self._newest_by_id: dict[str, RunState | None] = {}
-
-    def find(self, transaction: Transaction, family: set[int]) -> str | None:
-        """Return a run that needs the family, or an earlier one that only this family connects with later retries."""
-        if (dependent := self._dependent_of(transaction, family)) is not None:
-            return dependent
-        top = next((state for state in map(transaction.state, family) if state.parent not in family), None)
-        if top is None or not top.successor:
-            return None
-        # Without this retry, the runs before it would look never retried.
-        return self._find_before(transaction, top)
-
-    def _find_before(self, transaction: Transaction, retry: RunState) -> str | None:
-        """Check each predecessor once, however many retries of its chain are asked about."""
-        unchecked, earlier = list[int](), _predecessor(transaction, retry)
-        while earlier is not None and earlier.key not in self._dependent_by_key:
-            unchecked.append(earlier.key)
-            earlier = _predecessor(transaction, earlier)
-        dependent = None if earlier is None else self._dependent_by_key[earlier.key]
-        for key in reversed(unchecked):
-            if dependent is None:
-                dependent = self._dependent_of(transaction, set(transaction.keys("family", key)))
-            self._dependent_by_key[key] = dependent
-        return dependent
-
-    def _dependent_of(self, transaction: Transaction, family: set[int]) -> str | None:
-        """Return an unfinished run outside the family that continues or started a member, and may read its results.
-
-        When pruning, also a newer run whose retry would continue a child in the family.
-        """
-        for state in map(transaction.state, family):
-            parent = None if state.parent is None else transaction.state(state.parent)
-            if parent is not None and not parent.is_final and transaction.rows("in_past_chapter", state.key):
-                parent = None
-            successor = transaction.find(state.successor) if state.successor else None
-            for other in (parent, successor):
-                if other is not None and not other.is_final:  # the family has ended
-                    return other.id
-            if (copy := self._bound_by_rejection(transaction, state)) is not None:
-                return copy
-        return self._later_retry(transaction, family)
-
-    def _bound_by_rejection(self, transaction: Transaction, state: RunState) -> str | None:
-        """Return an unfinished retry or fork that may repeat a request which was rejected in a run."""
-        if state.seed not in self._unfinished_copy_by_seed:
-            relatives = transaction.rows("runs_from_or_of_seed", state.seed)
-            copies = (run_id for _, run_id, ended_at, _ in relatives if ended_at is None and run_id != state.seed)
-            self._unfinished_copy_by_seed[state.seed] = next(copies, None)
-        copy = self._unfinished_copy_by_seed[state.seed]
-        return copy if copy is not None and transaction.rows("vetoes_of_run", state.key, LIKE_VETO) else None
-
-    def _later_retry(self, transaction: Transaction, family: set[int]) -> str | None:
-        """Return the newest retry of a family if it may still need a child run, which earlier ones may have missed."""
-        states = list(map(transaction.state, family))
-        children = [state for state in states if state.parent in family and not state.successor]
-        if not children:
-            return None
-        top = next(state for state in states if state.parent not in family)
-        newest = self._newest_retry(transaction, top)
-        if newest is None or newest.status is RunStatus.COMPLETED:
-            return None
-        if newest.ended_at is None:
-            return newest.id
-        is_kept = self._before is not None and newest.ended_at >= self._before
-        return newest.id if is_kept and any(child.status is not RunStatus.COMPLETED for child in children) else None
-
-    def _newest_retry(self, transaction: Transaction, run: RunState) -> RunState | None:
-        """Return the last successor of a run, if it has any, and remember it for all runs on the way."""
-        if not run.successor:
-            return None
-        if run.successor not in self._newest_by_id:
-            relatives = transaction.rows("runs_from_or_of_seed", run.seed)
-            _prefetch_runs(transaction, [run_id for _, run_id, *_ in relatives])
-        passed = list[str]()
-
-        def find(successor: str) -> RunState | None:
-            found = self._newest_by_id.get(successor) or transaction.find(successor)
-            if found is not None:
-                passed.append(successor)
-            return found
-
-        newest = last_successor(find, run.successor)
-        self._newest_by_id |= dict.fromkeys(passed, newest)
-        return newest
-
-
-def _predecessor(transaction: Transaction, state: RunState) -> RunState | None:
-    """Return the run whose successor this one is."""
-    origin = None if state.origin is None else transaction.find(decode(state.origin)["runId"])
-    return origin if origin is not None and origin.successor == state.id else None
-
-
-def _audit_decisions(transaction: Transaction, members: set[int], who: Acting | None) -> None:
-    actor = who and replace(who, reply_key=None)  # the caller's own record answers a repeated request
-    for run_id in reapproval.decided_children(transaction, members):
-        transaction.audit("decisions.delete", actor, run_id, by=operating_system_user())
-
-
-def _remove(transaction: Transaction, members: set[int]) -> None:
-    transaction.for_each(partial(_forget_successor, members), sorted(members))
-    states = [transaction.state(member) for member in members]
-    deleted_ticks.record(transaction, states)
-    message_scope.detach(transaction, states)
-    message_scope.erase(transaction, states)
-    moves = _heirs(transaction, states)
-    keys, quotas = [(member,) for member in sorted(members)], admission.Quotas(admission.rows_in(transaction))
-    transaction.execute("forget_deleted_starts", transaction.now)
-    admission.remember_starts(transaction, states, quotas)
-    for query in _DELETE_QUERIES:
-        transaction.change_many(query, keys)
-    # A process of an earlier release may have ended them.
-    transaction.change_many("delete_step_waits", ((state.key,) for state in states if state.format >= STEP_LIMITS))
-    transaction.change_many("move_starts", moves)
-    for query in _ERASE_QUERIES:
-        transaction.change_many(query, sorted((state.id,) for state in states))
-    transaction.release_holders(sorted(members))
-    transaction.leave_tombstone(len(members))
-
-
-def _heirs(transaction: Transaction, deleted: Sequence[RunState]) -> list[tuple[str, str | None]]:
-    """Return which run takes over the starts of each deleted one, so that a prune still finds them.
-
-    That is a remaining retry, fork or original, else the nearest run above it. Without any, the starts forget their
-    run if an idempotency key can give its id to another.
-    """
-    relative_by_seed = _remaining_relative_by_seed(transaction, deleted)
-    heir_by_id = {state.id: relative_by_seed[state.seed] or state.parent_id or state.started_in for state in deleted}
-    for run_id, heir in heir_by_id.items():
-        seen = {run_id}
-        while heir in heir_by_id and heir not in seen:
-            seen.add(heir)
-            heir = heir_by_id[heir]
-        heir_by_id[run_id] = None if heir in seen else heir
-    return sorted((one.id, heir_by_id[one.id]) for one in deleted if heir_by_id[one.id] or one.idempotency_key)
-
-
-def _remaining_relative_by_seed(transaction: Transaction, deleted: Sequence[RunState]) -> dict[str, str | None]:
-    """Return for the seed of each deleted run a retry, fork or original that remains; None if there is none."""
-    gone = {state.id for state in deleted}
-    relative_by_seed: dict[str, str | None] = dict.fromkeys(state.seed for state in deleted)
-    transaction.prefetch("runs_from_or_of_seed", ((seed,) for seed in relative_by_seed))
-    for seed in relative_by_seed:
-        related = (run_id for _, run_id, *_ in transaction.rows("runs_from_or_of_seed", seed))
-        relative_by_seed[seed] = next((run_id for run_id in related if run_id not in gone), None)
-    return relative_by_seed
-
-
-def _forget_successor(members: set[int], transaction: Transaction, member: int) -> None:
-    """Clear the successor of the run from which a member was retried or forked, if that run remains."""
-    earlier = _predecessor(transaction, transaction.state(member))
-    if earlier is not None and earlier.key not in members:
-        transaction.apply(earlier.key, c.ForgetSuccessor())
 
 
 def touch(transaction: Transaction) -> None:

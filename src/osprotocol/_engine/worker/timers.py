@@ -201,7 +201,8 @@ class DueTimers:
             self.note(when)
         else:
             self._is_deleting = True
-            self._writer.put(FunctionOperation(partial(retention.prune_outlived, most=_DELETED_AT_ONCE), self._deleted))
+            delete = partial(retention.delete_expired_runs, limit=_DELETED_AT_ONCE)
+            self._writer.put(FunctionOperation(delete, self._deleted))
 
     def _deleted(self, operation: Operation) -> None:
         self._is_deleting = False
