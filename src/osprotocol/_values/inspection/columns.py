@@ -1,6 +1,11 @@
-"""Many values side by side, such as one field of all rows of a table, so that compiled code can do the work on each.
+"""Processes long lists of values column by column, so that the loop over the items runs in C.
 
-Digests, copies and comparisons use this for long lists: they cost a few Python calls a column, and none an item.
+A *column* is a list of values that have the same role, such as the ``price`` field of every row in a list. Digests,
+copies and round-trip checks use columns for long lists, where a Python call for each item would be too slow. That is
+why this module uses `map` and `itertools` instead of loops: it makes a few Python calls per column, and none per item.
+
+Columns are only a fast path. For values that do not fit, code raises `IrregularError`, and the caller handles them item
+by item. ``tests/values/test_columns.py`` checks that both paths agree.
 """
 
 from __future__ import annotations
@@ -21,135 +26,165 @@ from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
 T = TypeVar("T")
 
 MANY: Final = 8
-"""From so many items on, columns are quicker than one item after the other."""
+"""The number of items from which working by columns is faster than working item by item."""
 DICT_OF: Final = attrgetter("__dict__")
 FIELDS_SET_OF: Final = attrgetter("__pydantic_fields_set__")
 EXTRA_OF: Final = attrgetter("__pydantic_extra__")
 _PRIVATE_OF: Final = attrgetter("__pydantic_private__")
 
 exhaust: Final[Callable[[Iterable[Any]], None]] = deque[Any](maxlen=0).extend
-"""Runs an iterator for its effects."""
+"""Runs an iterator to its end for its side effects, and discards the items."""
 address: Final[Callable[[Any], int]] = object.__hash__
-"""Tells objects apart as `id` does, which would call every audit hook of the process, ours included."""
+"""Identifies an object as `id` does. Unlike `id`, it does not call the process's audit hooks, which include ours."""
 
 
 class IrregularError(Exception):
-    """Values have something that is only found, or told in the right order, one item after the other."""
+    """The values cannot be processed by columns, so the caller must process them item by item.
+
+    Either they differ in shape, or they contain something that only the slow path detects or reports in the right
+    order.
+    """
 
 
-def without_collections(work: Callable[..., T], *arguments: Any) -> T:
-    """Do what makes very many objects and no garbage. Meanwhile Python would look through all objects several times."""
+def without_collections(function: Callable[..., T], *arguments: Any) -> T:
+    """Call a function with the garbage collector paused, and return its result.
+
+    Use this for work that allocates very many objects and leaves no garbage. The allocations would otherwise make the
+    collector scan all objects several times.
+    """
     if not gc.isenabled():
-        return work(*arguments)
+        return function(*arguments)
     gc.disable()
     try:
-        return work(*arguments)
+        return function(*arguments)
     finally:
         gc.enable()
 
 
 def flat(containers: Iterable[Iterable[T]]) -> list[T]:
-    """The items of all."""
+    """Return the items of all the containers in one list."""
     items: list[T] = []
     exhaust(map(items.extend, containers))
     return items
 
 
 def hold_scalars(containers: Iterable[Iterable[Any]]) -> bool:
-    """Whether all their items are JSON's scalars. It stops at the first that is not."""
+    """Return whether the containers hold only JSON scalars. The search stops at the first other item."""
     return SCALARS.issuperset(map(type, chain.from_iterable(containers)))
 
 
-def spread(one_each: Iterable[T], sizes: Iterable[int]) -> list[T]:
-    """For each item in `flat`, what belongs to its container."""
-    return flat(map(repeat, one_each, sizes))
+def spread(values: Iterable[T], sizes: Iterable[int]) -> list[T]:
+    """Repeat each value as often as its size says: ``["a", "b"]`` with sizes ``[2, 1]`` becomes ``["a", "a", "b"]``.
+
+    Given a value and a size for each container, the result lines up with the items that `flat` returns.
+    """
+    return flat(map(repeat, values, sizes))
 
 
 def regrouped(items: Iterable[T], sizes: Iterable[int]) -> list[list[T]]:
-    """The lists that `flat` has made one of."""
+    """Split items into consecutive lists of the given sizes. This is the inverse of `flat`."""
+    # All slices share one iterator, so each starts where the previous one ended.
     return list(map(list, map(islice, repeat(iter(items)), sizes)))
 
 
-def by_class(work: Callable[..., list[T]], values: list[Any], *beside: list[Any]) -> list[T]:
-    """One result for each value, in order. `work` gets a class, the values of it, and what stands beside those."""
+def by_class(function: Callable[..., list[T]], values: list[Any], *parallel_columns: list[Any]) -> list[T]:
+    """Call a function once for each class among the values, and return its results in the order of the values.
+
+    Args:
+        function: called as ``function(cls, values_of_cls, *parallel_items)``. It returns one result for each value.
+        parallel_columns: lists that are as long as `values`, and are split into groups in the same way.
+    """
     classes = set(map(type, values))
     if len(classes) == 1:
-        return work(classes.pop(), values, *beside)
-    types, results = list(map(type, values)), dict[type, Iterator[T]]()
+        return function(classes.pop(), values, *parallel_columns)
+    types, results_by_class = list(map(type, values)), dict[type, Iterator[T]]()
     for cls in classes:
-        chosen = list(map(is_, types, repeat(cls)))
-        results[cls] = iter(work(cls, *[list(compress(column, chosen)) for column in (values, *beside)]))
-    return list(map(next, map(results.__getitem__, types)))
+        selectors = list(map(is_, types, repeat(cls)))
+        results_by_class[cls] = iter(
+            function(cls, *[list(compress(column, selectors)) for column in (values, *parallel_columns)])
+        )
+    # Restore the original order: for each value, take the next result of its class.
+    return list(map(next, map(results_by_class.__getitem__, types)))
 
 
 class Table:
-    """The values of dicts as columns: one for each key if all have the same keys in the same order, else one for all.
+    """The values of a list of dicts, arranged as columns.
+
+    If there are at least `MANY` dicts and all have the same string keys in the same order, each key has its own column.
+    Otherwise, a single column holds the values of all dicts, one dict after the other.
+
+    Args:
+        dicts: the rows; there must be at least one.
+        of_records: whether the keys are field names. They are then known to be strings, and are not checked.
 
     Attributes:
-        sizes: of each dict.
-        keys: those of all dicts, one dict after the other.
-        has_text_keys: whether all of them are plain texts.
-        names: the keys of each, if there is a column for each key; else None.
+        sizes: the length of each dict.
+        keys: the keys of all dicts, one dict after the other.
+        has_text_keys: whether every key is exactly a `str`.
+        names: the keys that all dicts share if each key has its own column; None if there is a single column.
     """
 
     __slots__ = ("dicts", "has_text_keys", "keys", "names", "sizes")
 
     def __init__(self, dicts: list[dict[Any, Any]], *, of_records: bool = False) -> None:
         self.dicts, self.sizes, self.keys = dicts, list(map(len, dicts)), flat(dicts)
-        first, count = list(dicts[0]), len(dicts)
+        first_keys, count = list(dicts[0]), len(dicts)
         self.has_text_keys = of_records or {str}.issuperset(map(type, self.keys))
-        is_uniform = count >= MANY and self.sizes.count(len(first)) == count and self.has_text_keys
-        self.names = first if is_uniform and self.keys == first * count else None
+        is_uniform = count >= MANY and self.sizes.count(len(first_keys)) == count and self.has_text_keys
+        self.names = first_keys if is_uniform and self.keys == first_keys * count else None
 
     def columns(self) -> list[tuple[list[Any], list[Any]]]:
-        """The keys and the values of each column."""
+        """Return each column as two lists of equal length: the key of each value, and the values."""
         values = flat(map(dict.values, self.dicts))
         if self.names is None:
             return [(self.keys, values)]
-        return [([name] * len(self.dicts), values[at :: len(self.names)]) for at, name in enumerate(self.names)]
+        return [([name] * len(self.dicts), values[offset :: len(self.names)]) for offset, name in enumerate(self.names)]
 
-    def beside(self, one_each: list[T]) -> list[T]:
-        """For each value in a column, what belongs to its dict."""
-        return spread(one_each, self.sizes) if self.names is None else one_each
+    def beside(self, per_dict: list[T]) -> list[T]:
+        """Expand a list with one entry per dict so that it lines up with the values in a column."""
+        return spread(per_dict, self.sizes) if self.names is None else per_dict
 
 
 def fields_in(cls: Any, records: list[Any]) -> Table:
-    """What `fields_of` gives for models or dataclasses of one class.
+    """Return the fields of models or dataclasses of one class as a table. This is the bulk form of `fields_of`.
 
     Raises:
-        IrregularError: they are something else, lack a field, or are models that hold anything but fields.
+        IrregularError: the class is neither a model nor a dataclass, an instance lacks a field, or a model holds
+            something other than its declared and extra fields.
     """
     if issubclass(cls, BaseModel):
         table = None if have_private(records) else _held(records, list(cls.__pydantic_fields__))
         if table is None:
             raise IrregularError
         if any(extras := list(map(EXTRA_OF, records))):
-            return Table([one | extra if extra else one for one, extra in zip(table.dicts, extras, strict=True)])
+            return Table([row | extra if extra else row for row, extra in zip(table.dicts, extras, strict=True)])
         return table
     if kind_of_class(cls) != "record" or not hasattr(cls, "__dataclass_fields__"):
         raise IrregularError
-    names, are_held = _dataclass_fields(cls)
-    if are_held and (table := _held(records, names)) is not None:
+    names, are_in_instance_dict = _dataclass_fields(cls)
+    if are_in_instance_dict and (table := _held(records, names)) is not None:
         return table
-    read: list[dict[str, Any]] = [{} for _ in records]
+    # The instance dicts cannot be used, for example because of slots, so read each field as an attribute.
+    rows: list[dict[str, Any]] = [{} for _ in records]
     try:
         for name in names:
-            exhaust(map(setitem, read, repeat(name), map(attrgetter(name), records)))
+            exhaust(map(setitem, rows, repeat(name), map(attrgetter(name), records)))
     except AttributeError:
         raise IrregularError from None
-    return Table(read, of_records=True)
+    return Table(rows, of_records=True)
 
 
 def _held(records: list[Any], names: list[str]) -> Table | None:
-    """The `__dict__` of each, if it has these fields in this order, and nothing else."""
+    """Return a table of the records' `__dict__`s; None unless each has exactly these fields, in this order."""
     table = Table(list(map(DICT_OF, records)), of_records=True)
     is_complete = table.sizes.count(len(names)) == len(records)
     return table if table.names == names or (is_complete and table.keys == names * len(records)) else None
 
 
 def have_private(models: Sequence[Any]) -> bool:
-    """Whether one of them has private attributes, or was never initialized."""
+    """Return whether any of the pydantic models has private attributes, or was never initialized."""
     try:
+        # This raises AttributeError for a model that was never initialized.
         exhaust(map(EXTRA_OF, models))
         return any(map(_PRIVATE_OF, models))
     except AttributeError:
@@ -158,7 +193,10 @@ def have_private(models: Sequence[Any]) -> bool:
 
 @lru_cache(maxsize=1_024)
 def _dataclass_fields(cls: Any) -> tuple[list[str], bool]:
-    """Their names, and whether an instance that has them in a `__dict__` gives them from there."""
+    """Return the field names of a dataclass, and whether its fields can be read from an instance's `__dict__`.
+
+    They cannot if instances have no `__dict__`, or if a descriptor or `__getattribute__` may compute another value.
+    """
     names = [field.name for field in fields(cls)]
     is_computed = any(hasattr(type(vars(base).get(name)), "__set__") for base in cls.__mro__ for name in names)
     return names, bool(cls.__dictoffset__) and cls.__getattribute__ is object.__getattribute__ and not is_computed

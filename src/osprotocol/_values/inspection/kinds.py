@@ -1,7 +1,11 @@
-"""The one model of values: which kind a value is, and what its parts are.
+"""Classifies Python values into a few kinds, and reads and writes their parts.
 
-Digests, copies, excerpts and storage all ask here. Looking at a value never consumes or changes it, and never imports a
-library: a value can only come from one that is already loaded.
+Digests, copies, excerpts and storage all use this module, so that they agree on what is data. `Kind` lists the kinds.
+The *parts* of a value are the items of a container or the fields of a record, and a *record* is an object with named
+fields, such as a dataclass.
+
+Inspecting a value never consumes or changes it. It never imports a library either, because a value can only come from a
+library that is already loaded.
 """
 
 from __future__ import annotations
@@ -41,9 +45,9 @@ Kind: TypeAlias = Literal[
     "atom", "sequence", "set", "mapping", "record", "buffer", "array", "iterator", "callable", "object"
 ]
 """
-atom: immutable and without parts, such as a number, a text, a date or an enum member.
+atom: immutable and without parts, such as a number, a string, a date or an enum member.
 sequence, set, mapping: the containers of the standard library, their subclasses, and views of dicts.
-record: named fields: a pydantic model, a dataclass, an attrs class, a namespace.
+record: an object with named fields: a pydantic model, a dataclass, an attrs class or a namespace.
 buffer: mutable bytes or numbers: `bytearray`, `memoryview`, `array.array`.
 array: an array, frame, series, index or table of numpy, pandas, polars or Arrow.
 iterator: can be read only once: a generator, `zip`, a stream, an open file.
@@ -71,6 +75,7 @@ _BY_BASE: Final[tuple[tuple[Kind, tuple[type, ...]], ...]] = (
     ("callable", (FunctionType, MethodType, BuiltinFunctionType, partial, type)),
     ("iterator", (Iterator, AsyncIterator, IOBase, CoroutineType)),
 )
+"""The base classes of each kind. The first match wins, so an enum member is an atom whatever else it derives from."""
 _BY_LIBRARY: Final[tuple[tuple[Kind, str, str], ...]] = (
     ("atom", "numpy", "number bool_ datetime64 dtype"),
     ("atom", "pandas", "Period Interval"),
@@ -87,58 +92,64 @@ _BY_LIBRARY: Final[tuple[tuple[Kind, str, str], ...]] = (
     ("array", "polars", "DataFrame Series"),
     ("array", "pyarrow", "Table RecordBatch Array ChunkedArray"),
 )
+"""Classes that are looked up only if their module is loaded, as (kind, module, space-separated class names)."""
 _BASES: tuple[Any, ...] = (OrderedDict, dict, list, deque, set, frozenset, tuple)
+"""The containers that `base_of` returns. `OrderedDict` must come before `dict`, from which it derives."""
 _NO_DATA: Final = {"unittest.mock": ("NonCallableMock",), "numpy": ("memmap",)}
-"""Classes that look like iterators or data and are not: a mock has every method, and a memory map is a file."""
+"""By module, the classes that only look like iterators or data: a mock has every method, and a memory map is a file."""
 
 
 @lru_cache(maxsize=1_024)
 def kind_of_class(cls: type) -> Kind:
-    """The kind of the instances of a class."""
+    """Return the kind of a class's instances."""
     if any(base.__name__ in _NO_DATA.get(base.__module__, ()) for base in cls.__mro__):
         return "object"
     for kind, bases in _BY_BASE:
         if issubclass(cls, bases):
             return kind
     for kind, module, names in _BY_LIBRARY:
-        found = (getattr(sys.modules.get(module), name, None) for name in names.split())
-        if any(base in cls.__mro__ for base in found):
+        library_classes = (getattr(sys.modules.get(module), name, None) for name in names.split())
+        if any(base in cls.__mro__ for base in library_classes):
             return kind
     return "record" if is_dataclass(cls) or hasattr(cls, "__attrs_attrs__") else "object"
 
 
 def kind_of(value: Any) -> Kind:
-    """The kind of a value."""
+    """Return the kind of a value, which depends only on its class."""
     return kind_of_class(type(value))  # type: ignore[arg-type]
 
 
 def library_of(cls: type) -> str:
-    """The library of an array's class, also if the class is a subclass from elsewhere."""
+    """Return the name of the library that an array class comes from, even for a subclass defined elsewhere."""
     libraries = (base.__module__.partition(".")[0] for base in cls.__mro__)
     return next(name for name in libraries if name in ("numpy", "pandas", "polars", "pyarrow"))
 
 
 def attributes_of(instance: Any) -> dict[str, Any]:
-    """What an instance stores in its dictionary and its slots. No property or `__getattr__` is called."""
+    """Return the attributes in an instance's `__dict__` and slots. No property or `__getattr__` is called."""
     state: Any = object.__getstate__(instance)
+    # With slots, the state is a pair: the instance dict or None, and the values of the slots.
     if isinstance(state, tuple):
         return {**(state[0] or {}), **state[1]}
     return dict(state or {})
 
 
 def is_native(cls: type) -> bool:
-    """Whether its instances have state outside of their attributes."""
+    """Return whether a class is implemented in C, at least in part, so that `attributes_of` may miss some state."""
+    # Every class inherits the built-in __new__ of object, so that last base is skipped.
     if any(isinstance(vars(base).get("__new__"), BuiltinFunctionType) for base in cls.__mro__[:-1]):
         return True
     return not cls.__dictoffset__ and not hasattr(cls, "__slots__")
 
 
 def fields_of(record: Any) -> dict[str, Any]:
-    """The fields of a record by name, a model's extra fields included. One that has no value yet is left out."""
+    """Return a record's fields by name, including a model's extra fields. Fields without a value are omitted."""
     cls = type(record)
     if isinstance(record, BaseModel):
-        held = record.__dict__
-        return {name: held[name] for name in cls.model_fields if name in held} | (record.__pydantic_extra__ or {})
+        attributes = record.__dict__
+        return {name: attributes[name] for name in cls.model_fields if name in attributes} | (
+            record.__pydantic_extra__ or {}
+        )
     names = _field_names(cls)  # type: ignore[arg-type]
     if names is None:
         return dict(vars(record))
@@ -147,25 +158,33 @@ def fields_of(record: Any) -> dict[str, Any]:
 
 @lru_cache(maxsize=1_024)
 def _field_names(cls: type) -> list[str] | None:
+    """Return the field names of a dataclass or an attrs class; None for a class that declares no fields."""
     declared = fields(cls) if is_dataclass(cls) else getattr(cls, "__attrs_attrs__", None)
     return None if declared is None else [field.name for field in declared]
 
 
 def fields_at_default(record: Any) -> list[str]:
-    """The fields of a record that nobody gave a value other than the one that its class gives them."""
+    """Return the names of the fields that still have their defaults.
+
+    For a pydantic model, these are the fields that were never set. Other records do not track that, so the `repr` of
+    each value is compared with that of its default, which calls the default factories. A field that was explicitly
+    given its default value then counts too.
+    """
     cls, values = type(record), fields_of(record)
     if isinstance(record, BaseModel):
         return [name for name in values if name not in record.model_fields_set]
     if is_dataclass(cls):
         defaults = {
-            one.name: one.default if one.default_factory is MISSING else one.default_factory() for one in fields(cls)
+            field.name: field.default if field.default_factory is MISSING else field.default_factory()
+            for field in fields(cls)
         }
     else:
-        defaults = {one.name: _attrs_default(one.default, record) for one in getattr(cls, "__attrs_attrs__", ())}
+        defaults = {field.name: _attrs_default(field.default, record) for field in getattr(cls, "__attrs_attrs__", ())}
     return [name for name, default in defaults.items() if name in values and repr(default) == repr(values[name])]
 
 
 def _attrs_default(default: Any, record: Any) -> Any:
+    """Return the default of an attrs field, calling its factory if it has one."""
     if type(default).__name__ != "Factory":
         return default
     return default.factory(record) if default.takes_self else default.factory()
@@ -180,13 +199,13 @@ _PARTS: Final[dict[Kind, Callable[[Any], Any]]] = {
 
 
 def parts_of(value: Any) -> Iterator[tuple[Any, Any]]:
-    """The parts of a container or record, each with its index, key or name. Other kinds have none."""
-    parts = _PARTS.get(kind_of(value))
-    return iter(()) if parts is None else parts(value)
+    """Iterate over the parts of a container or record, as (index, key or name, part). Other kinds have no parts."""
+    iterate_parts = _PARTS.get(kind_of(value))
+    return iter(()) if iterate_parts is None else iterate_parts(value)
 
 
 def set_field(record: Any, name: str, part: Any) -> None:
-    """Put a value in a field, also of a frozen record, without validation and without marking it as set."""
+    """Set a field without validating it or marking it as set, even if the record is frozen."""
     if not isinstance(record, BaseModel):
         object.__setattr__(record, name, part)
     elif name in (record.__pydantic_extra__ or ()):
@@ -196,12 +215,12 @@ def set_field(record: Any, name: str, part: Any) -> None:
 
 
 def base_of(cls: type) -> Any:
-    """The container of the standard library whose items the instances of a class have; None if they have none."""
+    """Return the standard container class, such as `dict` or `deque`, that a class derives from; None if none."""
     return next((base for base in _BASES if issubclass(cls, base)), None)
 
 
 def set_attribute(instance: Any, name: str, value: Any) -> None:
-    """Put a value where `attributes_of` finds it. No property and no `__setattr__` is called."""
+    """Set an attribute directly in an instance's slot or `__dict__`. No property or `__setattr__` is called."""
     if isinstance(getattr(type(instance), name, None), MemberDescriptorType) or not hasattr(instance, "__dict__"):
         object.__setattr__(instance, name, value)
     else:

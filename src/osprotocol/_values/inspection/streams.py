@@ -1,4 +1,9 @@
-"""What can be known about an iterator or a stream without reading from it."""
+"""Inspects iterators and streams without reading from them.
+
+A step that reads from an iterator changes it for the next reader. A second try of the step would then get fewer items,
+and a replay, which skips the step, would leave the iterator unread. The runtime uses this module to find such
+arguments, and to rewind them between tries where that is possible (`_runtime/operations/single_use.py`).
+"""
 
 from __future__ import annotations
 
@@ -14,43 +19,55 @@ from typing import Any
 from osprotocol._values.inspection.kinds import kind_of
 
 _SOURCES = 64
+"""Bounds the search in `sources_of`: how many iterators it collects, and how long a tuple it looks into."""
 
 
 def is_single_use(value: Any) -> bool:
-    """Whether reading from a value takes something from its next reader.
+    """Return whether reading from a value consumes items that its next reader would otherwise get.
 
-    A stream that is only written to does not, nor does a database cursor without rows.
+    This is true of iterators and readable streams. It is false for coroutines, closed or write-only streams, and
+    database cursors without a result set.
     """
     if kind_of(value) != "iterator" or type(value) is CoroutineType:
         return False
     if isinstance(value, IOBase):
         return not value.closed and value.readable()
+    # A DB-API cursor has a description only after a statement that returns rows.
     return not hasattr(type(value), "fetchone") or getattr(value, "description", None) is not None
 
 
 def unread_content(iterator: Any) -> tuple[str | bytes, int] | None:
-    """The content and the position of a stream in memory; None for any other iterator."""
+    """Return the whole content and the position of an open in-memory stream; None for any other iterator."""
     if isinstance(iterator, BytesIO | StringIO) and not iterator.closed:
         return iterator.getvalue(), iterator.tell()
     return None
 
 
 def sources_of(iterator: Any) -> list[Any]:
-    """An iterator and those that it reads from, as ``islice(rows, 10)`` reads from ``rows``."""
-    found, pending = {id(iterator): iterator}, [iterator]
-    while pending and len(found) < _SOURCES:
+    """Return an iterator and the iterators that it reads from, as ``islice(rows, 10)`` reads from ``rows``.
+
+    Iterators do not expose their sources, so this follows the references that the garbage collector sees. It may
+    include an iterator that is only referred to, and it misses a source that is held in a list, for example.
+    """
+    source_by_id, pending = {id(iterator): iterator}, [iterator]
+    while pending and len(source_by_id) < _SOURCES:
         source = pending.pop()
-        for part in () if isinstance(source, IOBase) else gc.get_referents(source):
-            is_holder = type(part) is CellType or (type(part) is tuple and len(part) < _SOURCES)
-            for one in gc.get_referents(part) if is_holder else (part,):
-                if id(one) not in found and is_single_use(one):
-                    found[id(one)] = one
-                    pending.append(one)
-    return list(found.values())
+        for referent in () if isinstance(source, IOBase) else gc.get_referents(source):
+            # Look one level deeper into closure cells and short tuples; zip, for example, keeps its sources in a tuple.
+            is_holder = type(referent) is CellType or (type(referent) is tuple and len(referent) < _SOURCES)
+            for candidate in gc.get_referents(referent) if is_holder else (referent,):
+                if id(candidate) not in source_by_id and is_single_use(candidate):
+                    source_by_id[id(candidate)] = candidate
+                    pending.append(candidate)
+    return list(source_by_id.values())
 
 
 def bookmark(iterator: Any) -> Callable[[], bool]:
-    """A function that brings an iterator back to where it is now, and says whether it certainly is there."""
+    """Remember an iterator's position, and return a function that tries to bring the iterator back to it.
+
+    That function returns whether the iterator is certainly at the remembered position. Only seekable streams can be
+    rewound. For any other iterator, the function merely checks that no item has been taken.
+    """
     if isinstance(iterator, IOBase):
         return _stream_bookmark(iterator)
     progress = _progress(iterator)
@@ -60,13 +77,16 @@ def bookmark(iterator: Any) -> Callable[[], bool]:
 def _stream_bookmark(stream: Any) -> Callable[[], bool]:
     try:
         state = (stream.tell(), _extent(stream)) if stream.seekable() else None
-    except OSError:  # a text file does not tell while it is iterated
+    except OSError:  # A text file rejects tell() while it is being iterated over.
         state = None
     return partial(_rewind, stream, state)
 
 
 def _extent(stream: Any) -> Any:
-    """What shows that a stream was written to: its content if that is in memory, else its size."""
+    """Return a value that shows whether a stream has been written to.
+
+    This is the content of an in-memory stream, the size of any other writable stream, and None for a read-only one.
+    """
     content = unread_content(stream)
     if content is not None or not stream.writable():
         return content and content[0]
@@ -77,6 +97,13 @@ def _extent(stream: Any) -> Any:
 
 
 def _rewind(stream: Any, state: tuple[int, Any] | None) -> bool:
+    """Seek a stream back to a saved position, and return whether it is now as it was then.
+
+    If the stream has been written to, only a `BytesIO` gets its old content back.
+
+    Args:
+        state: the saved position and `_extent`; None if they could not be read.
+    """
     if state is None or stream.closed:
         return False
     position, extent = state
@@ -92,11 +119,12 @@ def _rewind(stream: Any, state: tuple[int, Any] | None) -> bool:
 
 
 def _progress(iterator: Any) -> Any:
-    """A value that changes when an item is taken; None if there is none."""
+    """Return a value that changes whenever an item is taken from an iterator; None if no such value is known."""
     if isinstance(iterator, GeneratorType):
         return "new" if inspect.getgeneratorstate(iterator) == inspect.GEN_CREATED else None
     if type(iterator) in (zip, map, filter, enumerate):
-        inner = [_progress(source) for source in iterator.__reduce__()[1] if kind_of(source) == "iterator"]
-        return None if None in inner else inner
-    left = length_hint(iterator, -1) if type(iterator).__module__ == "builtins" else -1
-    return None if left < 0 else left
+        # These wrappers reveal their sources only as the arguments that pickle would rebuild them from.
+        source_progress = [_progress(source) for source in iterator.__reduce__()[1] if kind_of(source) == "iterator"]
+        return None if None in source_progress else source_progress
+    remaining = length_hint(iterator, -1) if type(iterator).__module__ == "builtins" else -1
+    return None if remaining < 0 else remaining

@@ -1,4 +1,10 @@
-"""What a value consists of, found without a call in Python for each of its parts."""
+"""Walks nested values level by level, without a Python call for each part.
+
+Stored values and arguments are first scanned for the classes in them, because a value that has only JSON's own classes
+can skip most checks. That scan must be fast for large values, so it handles all parts at one depth together, with the
+helpers of `columns.py`. A *part* is an item or key of a container, or a field of a record such as a model or a
+dataclass.
+"""
 
 from __future__ import annotations
 
@@ -16,37 +22,52 @@ from osprotocol._values.inspection.kinds import SCALARS, fields_of, kind_of_clas
 PLAIN: Final = SCALARS | {list, dict}
 """The classes of JSON's own values."""
 _HOLDERS: Final = ("sequence", "set", "mapping", "record")
+"""The kinds of values that have parts."""
 _LEVELS: Final = 4 * limits.JSON_DEPTH
+"""The depth at which `levels_of` stops."""
 _PLAIN_LEVELS: Final = 12
+"""The depth at which `_plain_classes_in` gives up."""
 _PLAIN_PARTS: Final = 50_000
+"""The number of parts on one level above which `_plain_classes_in` gives up."""
 _NOT_STRUCTURE: Final = bytes(set(range(256)) - set(b'"[]{}'))
+"""Every byte except quotes, brackets and braces."""
 _AS_LISTS: Final = bytes.maketrans(b"{}", b"[]")
+"""Translates braces to brackets, so that objects and lists count alike."""
 
 
 def levels_of(value: Any) -> Iterator[tuple[list[Any], set[type]]]:
-    """A value, then its parts, then their parts, each time with their classes. Keys count as parts."""
+    """Yield the levels of a value breadth-first, each as a list of values and the set of their classes.
+
+    The first level is the value itself, the second its parts, and so on. The keys of a mapping count as parts. A
+    container that occurs several times is expanded only once, so cycles end.
+    """
     level, seen = [value], set[int]()
     for _ in range(_LEVELS):
         classes = set(map(type, level))
         yield level, classes
-        holders = [cls for cls in classes - SCALARS if kind_of_class(cls) in _HOLDERS]
-        if not holders:
+        container_classes = [cls for cls in classes - SCALARS if kind_of_class(cls) in _HOLDERS]
+        if not container_classes:
             return
-        below: list[Any] = []
-        for cls in holders:
-            group = level if len(classes) == 1 else [one for one in level if type(one) is cls]
+        next_level: list[Any] = []
+        for cls in container_classes:
+            group = level if len(classes) == 1 else [part for part in level if type(part) is cls]
             ids = set(map(address, group))
+            # Drop the containers that occur twice on this level, or were expanded on an earlier one.
             if len(ids) < len(group) or not seen.isdisjoint(ids):
                 group = list(
-                    {key: one for key, one in zip(map(address, group), group, strict=True) if key not in seen}.values()
+                    {
+                        part_id: part
+                        for part_id, part in zip(map(address, group), group, strict=True)
+                        if part_id not in seen
+                    }.values()
                 )
             seen |= ids
-            exhaust(map(below.extend, _parts(cls, group)))
-        level = below
+            exhaust(map(next_level.extend, _parts(cls, group)))
+        level = next_level
 
 
 def _parts(cls: type, values: list[Any]) -> Iterable[Iterable[Any]]:
-    """The parts of values of one class, in groups."""
+    """Return iterables that together yield all parts of some values of one class."""
     kind = kind_of_class(cls)
     if kind in ("sequence", "set"):
         return values
@@ -62,49 +83,58 @@ def _parts(cls: type, values: list[Any]) -> Iterable[Iterable[Any]]:
 
 
 def classes_in(value: Any) -> set[type]:
-    """The classes of a value and of everything in it."""
+    """Return the classes of a value and of everything nested in it, including the keys of mappings."""
     cls = type(value)
     if cls is list or cls is dict:
         parts = value if cls is list else [*value, *value.values()]
-        if (found := _plain_classes_in(parts)) is not None:
-            return found | {cls}
-    found = set()
+        if (all_classes := _plain_classes_in(parts)) is not None:
+            return all_classes | {cls}
+    all_classes = set()
     for _, classes in levels_of(value):
-        found |= classes
-    return found
+        all_classes |= classes
+    return all_classes
 
 
 def _plain_classes_in(level: list[Any]) -> set[type] | None:
-    """The classes in JSON's own values; None if there are others. Limits take the place of a check for cycles."""
-    found = set[type]()
+    """Return the classes in some values if all are JSON's own; None if the caller must use `levels_of` instead.
+
+    This fast path saves the cost of detecting cycles. It gives up on deep or large values instead, and when it meets
+    another class.
+    """
+    all_classes = set[type]()
     for _ in range(_PLAIN_LEVELS):
         classes = set(map(type, level))
-        found |= classes
-        if not found <= PLAIN:
+        all_classes |= classes
+        if not all_classes <= PLAIN:
             return None
         if classes <= SCALARS:
-            return found
+            return all_classes
         lists = [part for part in level if type(part) is list] if list in classes else []
         dicts = [part for part in level if type(part) is dict] if dict in classes else []
         if sum(map(len, lists)) + sum(map(len, dicts)) > _PLAIN_PARTS:
             return None
-        found.update(map(type, flat(dicts)))
+        all_classes.update(map(type, flat(dicts)))
         level = flat(chain(lists, map(dict.values, dicts)))
     return None
 
 
 def is_too_deep(data: bytes) -> bool:
-    """Whether JSON text is nested deeper than JSON_DEPTH."""
+    """Return whether JSON text is nested deeper than `limits.JSON_DEPTH`, without parsing it.
+
+    The text is reduced to the brackets outside of its strings. Then the innermost pairs are removed, once for each
+    allowed level.
+    """
     if data.count(b"[") + data.count(b"{") <= limits.JSON_DEPTH:
         return False
+    # Remove escaped backslashes and then escaped quotes, so that every remaining quote delimits a string.
     if b"\\" in data:
         data = data.replace(b"\\\\", b"").replace(b'\\"', b"")
     structure = data.translate(_AS_LISTS, _NOT_STRUCTURE)
-    if 2 * structure.count(b'""') != structure.count(b'"'):  # a text has a bracket
+    if 2 * structure.count(b'""') != structure.count(b'"'):  # A string contains a bracket. Drop what is in strings.
         structure = b"".join(structure.replace(b'""', b"").split(b'"')[::2])
     brackets = structure.translate(None, b'"')
     for _ in range(limits.JSON_DEPTH):
-        brackets = brackets.replace(b"[]", b"")  # the innermost level
+        brackets = brackets.replace(b"[]", b"")  # This removes the innermost level.
         if not brackets:
             return False
     return True

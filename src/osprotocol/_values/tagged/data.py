@@ -1,15 +1,22 @@
-"""Data without a declared type, as JSON and back: a part that JSON would not bring back names its class.
+"""Converts data without a declared type to JSON and back, tagging each part that JSON would lose with its class.
 
-Stored values have these forms, so their meaning never changes. Beside ``$type``, which names a class, there is:
+JSON's own values stay as they are. Anything else becomes an object whose ``$type`` names its class, so ``(1, 2)`` is
+written as ``{"$type": "tuple", "value": [1, 2]}``. These forms are stored, so their meaning must never change. The
+other keys of a tagged object are:
 
-    value, json   the part as the codec of that class writes it; the items of a plain tuple, set or dict
-    items         the items of another container, with the `factory` of a defaultdict or the `maxlen` of a deque
-    scalar        the text or number that an instance of a subclass is
-    http          a request or response; see `http_messages.py`
-    fields        its attributes; for a model also which were `set`, and its `extra` and `private` ones
+    value    the items of a plain tuple, set or dict; or the value as the `Codec` of its class writes it
+    json     the text from the `Codec`, where parsing it would lose something, such as its type metadata
+    items    the items of any other container, with the ``factory`` of a defaultdict or the ``maxlen`` of a deque
+    scalar   the plain value of an instance of a subclass of `str`, `int`, `float` or `bytes`
+    http     a request, a response or headers; see `http_messages.py`
+    fields   the attributes; a model also has ``set`` (the fields that were set), ``extra`` and ``private``
 
-``{"$type": "same", "value": 3}`` is the very object that was the fourth to be written, of those that can change.
-No constructor or validator of a container or record is called, and only classes that are already loaded are looked up.
+Shared and cyclic references survive. Mutable objects are numbered from 0 in the order in which they are written, and
+``{"$type": "same", "value": 3}`` refers to number 3. `Writer` and `Reader` must therefore number the same objects in
+the same order.
+
+Reading calls no constructor or validator of a container or record, and it never imports a module: only classes that are
+already loaded are found.
 """
 
 from __future__ import annotations
@@ -45,10 +52,13 @@ from osprotocol._values.tagged import http_messages
 from osprotocol.errors import OSProtocolError
 
 TYPE: Final = "$type"
+"""The key of the tag that names a value's class."""
 _SAME = "same"
+"""The tag of a reference to an object that was written earlier."""
 _PLAIN = {"tuple": tuple, "set": set, "frozenset": frozenset, "dict": dict}
+"""The built-in containers that are tagged with a bare name, without a module."""
 STAND_IN = "__osp_stand_in__"
-"""Marks a class that only has the name of another one, for a log. A stored name never refers to it."""
+"""The attribute that marks a class which only borrows another's name, for a log. Lookups by name skip such classes."""
 
 
 class UnstorableError(Exception):
@@ -60,62 +70,84 @@ class UnstorableError(Exception):
 
 
 def name_of(cls: type) -> str:
-    """The name under which a class is stored."""
+    """Return the name under which a class is stored: its module and its qualified name."""
     return f"{cls.__module__}.{cls.__qualname__}"
 
 
 def subclass_named(name: str, *bases: type) -> Any:
-    """The class with this name among some classes and their subclasses, or None."""
+    """Return the class with a stored name among `bases` and their loaded subclasses; None if there is none."""
     return next((cls for cls in _with_subclasses(bases) if name_of(cls) == name), None)
 
 
 def _with_subclasses(bases: tuple[type, ...]) -> Iterator[type]:
+    """Yield some classes and all their loaded subclasses, breadth-first, except those marked with `STAND_IN`."""
     pending, seen = list(bases), set[int]()
     for cls in pending:
         yield cls
         subclasses: list[type] = type.__subclasses__(cls)
-        below = [one for one in reversed(subclasses) if id(one) not in seen and STAND_IN not in vars(one)]
-        seen.update(map(id, below))
-        pending += below
+        # Subclasses are listed in the order of their definition, so a class that was defined again is found first.
+        unseen = [
+            subclass for subclass in reversed(subclasses) if id(subclass) not in seen and STAND_IN not in vars(subclass)
+        ]
+        seen.update(map(id, unseen))
+        pending += unseen
 
 
 def class_named(name: str) -> Any:
-    """The loaded class that has this name.
+    """Return the loaded class that has a stored name.
 
     Raises:
-        LookupError: there is none.
+        LookupError: no such class is loaded.
     """
-    module, _, last = name.replace("pathlib._local.", "pathlib.").rpartition(".")  # as Python 3.13 names it
-    named = getattr(sys.modules.get(module), last, None)
-    if isinstance(named, type):
-        return named
-    found = subclass_named(name, object) or _in_other_role(name)
-    if found is None:
+    # Python 3.13 defines the path classes in pathlib._local, and other versions in pathlib.
+    module, _, class_name = name.replace("pathlib._local.", "pathlib.").rpartition(".")
+    module_attribute = getattr(sys.modules.get(module), class_name, None)
+    if isinstance(module_attribute, type):
+        return module_attribute
+    # A nested or local class is not an attribute of its module, so search all loaded classes.
+    cls = subclass_named(name, object) or _in_other_role(name)
+    if cls is None:
         raise LookupError(f"the class {name} is not loaded")
-    return found
+    return cls
 
 
 def _in_other_role(name: str) -> type | None:
-    """One process runs a file as a script, and another one imports it."""
-    inner = name.removeprefix("__main__.")
-    if inner == name:
-        found = getattr(sys.modules.get("__main__"), name.rpartition(".")[2], None)
-        return found if isinstance(found, type) else None
-    alike = [cls for cls in _with_subclasses((object,)) if cls.__qualname__ == inner]
-    alike = [cls for cls in alike if not is_installed(str(cls.__module__))]
-    return alike[0] if len(alike) == 1 else None
+    """Find a class whose file one process ran as a script and another imported; None if there is no clear match.
+
+    The class is ``__main__.Order`` in the first process, and ``shop.Order`` in the second. An imported name matches the
+    class of that name in ``__main__``. A name in ``__main__`` matches if exactly one class outside of installed
+    packages has its qualified name. Only names are compared, so an unrelated class of the same name may match.
+    """
+    qualname = name.removeprefix("__main__.")
+    if qualname == name:
+        main_class = getattr(sys.modules.get("__main__"), name.rpartition(".")[2], None)
+        return main_class if isinstance(main_class, type) else None
+    candidates = [cls for cls in _with_subclasses((object,)) if cls.__qualname__ == qualname]
+    candidates = [cls for cls in candidates if not is_installed(str(cls.__module__))]
+    return candidates[0] if len(candidates) == 1 else None
 
 
 class Writer:
-    """Writes values that belong together. What they lose is added to `lost`."""
+    """Writes values as tagged JSON data. Objects that the values of one writer share stay shared.
+
+    Subclasses override `_live` to store more kinds of objects.
+
+    Args:
+        depth: how deeply the values are already nested in an enclosing value.
+
+    Attributes:
+        lost: descriptions of the parts that were dropped from values which could otherwise be stored.
+    """
 
     def __init__(self, depth: int = 0) -> None:
         self.lost: list[str] = []
         self._depth = depth
         self._written: dict[int, tuple[int, Any]] = {}
+        """By `id`, the number of each mutable object written so far, and the object, which keeps the id from being
+        reused."""
 
     def write(self, value: Any) -> Any:
-        """A value as JSON data.
+        """Return a value as tagged JSON data.
 
         Raises:
             UnstorableError: a part is not data, or is nested too deeply.
@@ -127,6 +159,7 @@ class Writer:
             return value
         if id(value) in self._written:
             return {TYPE: _SAME, "value": self._written[id(value)][0]}
+        # One level of a value can take several levels of JSON: the tagged object, its list of items, and a pair.
         if self._depth > limits.JSON_DEPTH // 4:
             raise UnstorableError(value)
         self._depth += 1
@@ -136,16 +169,19 @@ class Writer:
             self._depth -= 1
 
     def _compound(self, value: Any) -> Any:
+        """Write a value that is neither a JSON scalar nor a reference to an earlier object."""
         cls: type = type(value)
         kind, base = kind_of_class(cls), base_of(cls)
         if kind in LIVE:
             return self._live(value)
         if kind == "atom":
             return self._atom(value)
+        # The reader can create a tuple or a frozenset only after its items, so these get no number.
         if base not in (tuple, frozenset):
             self._note(value)
         if cls is list:
             return [self.write(item) for item in value]
+        # A dict is written as a JSON object only if its keys are valid strings and none of them looks like the tag.
         if cls is dict and all(type(key) is str and key != TYPE and find_problem(key) is None for key in value):
             return {key: self.write(item) for key, item in value.items()}
         if cls is bytearray:
@@ -158,19 +194,23 @@ class Writer:
         return self._by_fields(value) if has_fields else by_codec(value, self.lost)
 
     def _note(self, value: Any) -> None:
+        """Give an object the next number, so that later occurrences are written as references to it."""
         self._written[id(value)] = len(self._written), value
 
     def _live(self, value: Any) -> Any:
+        """Write an iterator, a callable or an instance of an unknown class. Only httpx objects can be stored here."""
         message = http_messages.parts_of(value)
         if message is None:
             raise UnstorableError(value)
         return {TYPE: name_of(type(value)), "http": message}
 
     def _atom(self, value: Any) -> dict[str, Any]:
+        """Write an immutable value without parts, such as a date, an enum member or an instance of a `str` subclass."""
         cls: type = type(value)
         base: Any = next((base for base in (str, int, float, bytes) if base in cls.__mro__[1:]), None)
         if base is None or isinstance(value, Enum) or cls.__module__.startswith("numpy"):
             return by_codec(value, self.lost)
+        # This returns the value as its base class, and bypasses overrides such as __str__.
         (plain,) = base.__getnewargs__(value)
         return {TYPE: name_of(cls), "scalar": self.write(plain), "fields": self._named(attributes_of(value))}
 
@@ -180,6 +220,7 @@ class Writer:
         return [self.write(item) for item in base.__iter__(value)]
 
     def _container(self, value: Any, base: Any) -> dict[str, Any]:
+        """Write a deque or a subclass of a built-in container, with its items and its attributes."""
         data: dict[str, Any] = {TYPE: name_of(type(value)), "items": self._items(value, base)}
         if isinstance(value, deque):
             data["maxlen"] = value.maxlen
@@ -187,10 +228,11 @@ class Writer:
             if not isinstance(value.default_factory, type):
                 raise UnstorableError(value.default_factory)
             data["factory"] = name_of(value.default_factory)
-        attributes = {name: one for name, one in attributes_of(value).items() if name != "default_factory"}
+        attributes = {name: attribute for name, attribute in attributes_of(value).items() if name != "default_factory"}
         return {**data, "fields": self._named(attributes)} if attributes else data
 
     def _by_fields(self, value: Any) -> dict[str, Any]:
+        """Write an object as its attributes. A model also keeps its extra, private and explicitly set fields."""
         data: dict[str, Any] = {TYPE: name_of(type(value))}
         if not isinstance(value, BaseModel):
             return {**data, "fields": self._named(attributes_of(value))}
@@ -201,56 +243,67 @@ class Writer:
         return data
 
     def _named(self, parts: dict[str, Any]) -> dict[str, Any]:
+        """Write each value of a dict whose keys are attribute names."""
         return {name: self.write(part) for name, part in parts.items()}
 
 
 def by_codec(value: Any, lost: list[str]) -> dict[str, Any]:
-    """A value as the codec of its class writes it.
+    """Return a value as a tagged object whose content the `Codec` of its class has written.
+
+    Args:
+        lost: receives a description of each part that the codec drops.
 
     Raises:
-        UnstorableError: it would not come back the same.
+        UnstorableError: the value would not be read back the same.
     """
     cls: type = type(value)
     try:
-        text, back = Codec[Any](class_named(name_of(cls)), "a value").dump(
+        text, restored = Codec[Any](class_named(name_of(cls)), "a value").dump(
             value, lambda _, losses: lost.extend(f"a part of a {cls.__name__} ({loss.text})" for loss in losses)
         )
     except (OSProtocolError, LookupError):
         raise UnstorableError(value) from None
     is_secret = hasattr(value, "get_secret_value")
-    if type(back) is not cls or canonical(back) != canonical(value) or (is_secret and back != value):
+    if type(restored) is not cls or canonical(restored) != canonical(value) or (is_secret and restored != value):
         raise UnstorableError(value)
+    # Drop the type metadata that reading the value does not need.
     text = comparable(text)
-    # As data where that keeps all of it, so that secrets in it are redacted like any others.
+    # Store parsed data instead of text if that loses nothing, so that secrets in it are redacted like any others.
     is_plain = encode(data := decode(text)) == text.decode()
     return {TYPE: name_of(cls), "value": data} if is_plain else {TYPE: name_of(cls), "json": text.decode()}
 
 
 class Reader:
-    """Reads what one `Writer` wrote, in the same order."""
+    """Reads what one `Writer` wrote. The values must be read in the order in which they were written.
+
+    Subclasses override `_live` to read more kinds of objects.
+    """
 
     def __init__(self) -> None:
         self._made: list[Any] = []
+        """The mutable objects read so far. An object's index is the number that the writer gave it."""
 
     def read(self, data: Any) -> Any:
-        """The value of JSON data.
+        """Return the value that tagged JSON data describes.
 
         Raises:
-            LookupError: it names a class that is not loaded.
+            LookupError: the data names a class that is not loaded.
         """
         if isinstance(data, list):
+            # A container gets its number before its items are read, because they may refer to it.
             items = self._note([])
             items.extend(map(self.read, data))
             return items
         if not isinstance(data, dict):
             return data
         if TYPE not in data:
-            found = self._note({})
-            found.update(self._named(data))
-            return found
+            mapping = self._note({})
+            mapping.update(self._named(data))
+            return mapping
         return self._tagged(data[TYPE], data)
 
     def _tagged(self, name: str, data: dict[str, Any]) -> Any:
+        """Read an object whose ``$type`` is `name`. Its other keys say in which form it was written."""
         if name == "float":
             return float(data["value"])
         if name == _SAME:
@@ -273,60 +326,73 @@ class Reader:
         return value if kind_of(value) == "atom" else self._note(value)
 
     def _note(self, value: Any) -> Any:
+        """Give an object the next number, as `Writer._note` did, and return the object."""
         self._made.append(value)
         return value
 
     def _live(self, cls: type, data: dict[str, Any]) -> Any:
+        """Read an object that `Writer._live` wrote."""
         if "http" not in data:
             raise LookupError(f"the class {name_of(cls)} is not one of data")
         return http_messages.made(cls, data["http"])
 
     def _container(self, cls: Any, data: dict[str, Any]) -> Any:
+        """Create a container and fill it with the methods of its built-in base, so that a subclass's do not run."""
         base = base_of(cls)
         if base in (tuple, frozenset):
-            made = base.__new__(cls, [self.read(item) for item in data["items"]])
+            container = base.__new__(cls, [self.read(item) for item in data["items"]])
         else:
-            made = self._note(base.__new__(cls))
+            container = self._note(base.__new__(cls))
             if issubclass(base, dict):
                 for key, item in data["items"]:
-                    base.__setitem__(made, self.read(key), self.read(item))
+                    base.__setitem__(container, self.read(key), self.read(item))
             else:
-                base.__init__(made, list(map(self.read, data["items"])), *([data["maxlen"]] if base is deque else []))
+                base.__init__(
+                    container, list(map(self.read, data["items"])), *([data["maxlen"]] if base is deque else [])
+                )
         if "factory" in data:
-            made.default_factory = class_named(data["factory"])
-        return self._with_fields(made, data)
+            container.default_factory = class_named(data["factory"])
+        return self._with_fields(container, data)
 
-    def _with_fields(self, made: Any, data: dict[str, Any]) -> Any:
+    def _with_fields(self, instance: Any, data: dict[str, Any]) -> Any:
+        """Set the stored attributes on an instance, and return the instance."""
         for name, value in self._named(data.get("fields", {})).items():
-            set_attribute(made, name, value)
-        return made
+            set_attribute(instance, name, value)
+        return instance
 
     def _by_fields(self, cls: Any, data: dict[str, Any]) -> Any:
-        made = self._note((SimpleNamespace if issubclass(cls, SimpleNamespace) else object).__new__(cls))
+        """Create an instance from its stored attributes, without calling its constructor or validators."""
+        instance = self._note((SimpleNamespace if issubclass(cls, SimpleNamespace) else object).__new__(cls))
         attributes = self._named(data["fields"])
         if issubclass(cls, BaseModel):
             for key in ("extra", "private"):
-                object.__setattr__(made, f"__pydantic_{key}__", self._named(data[key]) if key in data else None)
-            object.__setattr__(made, "__pydantic_fields_set__", set(data["set"]))
+                object.__setattr__(instance, f"__pydantic_{key}__", self._named(data[key]) if key in data else None)
+            object.__setattr__(instance, "__pydantic_fields_set__", set(data["set"]))
         for name, value in (attributes | _new_defaults(cls, attributes)).items():
-            set_attribute(made, name, value)
-        return made
+            set_attribute(instance, name, value)
+        return instance
 
     def _named(self, data: dict[str, Any]) -> dict[str, Any]:
+        """Read each value of a dict whose keys are strings."""
         return {name: self.read(part) for name, part in data.items()}
 
 
 def _new_defaults(cls: Any, stored: dict[str, Any]) -> dict[str, Any]:
-    """The defaults of fields that a class has gained since one of its instances was stored."""
+    """Return the defaults of the fields that a class has gained since the `stored` attributes were written."""
     if issubclass(cls, BaseModel):
-        new = {name: one for name, one in cls.model_fields.items() if name not in stored and not one.is_required()}
-        return {name: one.get_default(call_default_factory=True, validated_data=stored) for name, one in new.items()}
-    found = {}
+        new_fields = {
+            name: field for name, field in cls.model_fields.items() if name not in stored and not field.is_required()
+        }
+        return {
+            name: field.get_default(call_default_factory=True, validated_data=stored)
+            for name, field in new_fields.items()
+        }
+    defaults = {}
     for field in fields(cls) if is_dataclass(cls) else ():
         if field.name in stored:
             continue
         if field.default_factory is not MISSING:
-            found[field.name] = field.default_factory()
+            defaults[field.name] = field.default_factory()
         elif field.default is not MISSING:
-            found[field.name] = field.default
-    return found
+            defaults[field.name] = field.default
+    return defaults

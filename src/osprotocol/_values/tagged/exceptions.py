@@ -1,6 +1,9 @@
-"""The exceptions that steps declare, as JSON and back. No constructor is called: it may need more than it keeps.
+"""Converts exceptions to JSON and back, so that a replay can raise the exception that a step raised.
 
-An exception declares no types, so its parts have type tags.
+An exception is rebuilt from its state without calling its constructor, which may need arguments that the exception does
+not keep. The state has three parts: `args`, the *attributes* in its `__dict__`, and its *native fields*, which live in
+slots or in C, such as `OSError.filename`. An exception declares no types for these, so they are written with the type
+tags of `data.py`. A part that cannot be stored is dropped and reported, and the rest of the exception is kept.
 """
 
 from __future__ import annotations
@@ -19,11 +22,11 @@ from osprotocol._values.serialization.excerpts import may_be_encrypted
 from osprotocol._values.tagged.data import TYPE, Reader, UnstorableError, Writer, by_codec, name_of
 
 _CONTEXT = {(AttributeError, "obj")}
-"""Native fields that only serve Python's own suggestions."""
+"""The native fields that are not stored, as (class, name). They only serve Python's "Did you mean" suggestions."""
 
 
 class ExceptionWriter(Writer):
-    """Writes exceptions too. The names of their parts that cannot be stored are added to `lost`."""
+    """A `Writer` that also writes exceptions. The names of their unstorable parts are added to `lost`."""
 
     def _live(self, value: Any) -> Any:
         if not isinstance(value, BaseException):
@@ -35,11 +38,16 @@ class ExceptionWriter(Writer):
 
 
 class _PartWriter(ExceptionWriter):
-    """Writes a part of an exception. A record with an encrypted field is written by its class's serializers."""
+    """Writes one part of an exception, keeping encrypted fields encrypted.
+
+    A field is encrypted by its class's serializers, which writing a record attribute by attribute would bypass. A
+    record that may have such a field is therefore written by the codec of its class.
+    """
 
     def _by_fields(self, value: Any) -> dict[str, Any]:
         if may_be_encrypted(value, type(value)):
-            with suppress(UnstorableError):  # its serializers lose something, so they do not encrypt it
+            # If the record does not come back the same, its serializers lose something rather than encrypt it.
+            with suppress(UnstorableError):
                 lost: list[str] = []
                 data = by_codec(value, lost)
                 self.lost += lost
@@ -48,60 +56,78 @@ class _PartWriter(ExceptionWriter):
 
 
 class ExceptionReader(Reader):
-    """Reads exceptions too."""
+    """A `Reader` that also reads exceptions."""
 
     def _live(self, cls: type, data: dict[str, Any]) -> Any:
         return load_exception(cls, data["value"]) if issubclass(cls, Exception) else super()._live(cls, data)
 
 
 def dump_exception(error: BaseException, lost: list[str], depth: int = 0) -> dict[str, Any]:
-    """The state of an exception as JSON data. The names of the parts that cannot be stored are added to `lost`."""
-    room = limits.PAYLOAD_BYTES
+    """Return the state of an exception as JSON data.
 
-    def kept(parts: dict[str, Any]) -> dict[str, Any]:
-        nonlocal room
-        found = {}
+    The result has the keys ``args``, ``attributes`` and ``fields`` (the native fields), whose parts share a budget of
+    `limits.PAYLOAD_BYTES`. A part that is unstorable or too large is dropped; in ``args``, it becomes None. If the
+    rebuilt exception would print another message, the key ``text`` has the original one.
+
+    Args:
+        lost: receives the names of the dropped parts.
+        depth: how deeply the exception is nested in an enclosing value.
+    """
+    remaining_bytes = limits.PAYLOAD_BYTES
+
+    def dump_storable(parts: dict[str, Any]) -> dict[str, Any]:
+        nonlocal remaining_bytes
+        data_by_name = {}
         for name, part in parts.items():
             try:
                 data = (writer := _PartWriter(depth + 1)).write(part)
-                if (size := len(encode(data))) > room:
+                if (size := len(encode(data))) > remaining_bytes:
                     raise UnstorableError(part)
             except UnstorableError:
                 lost.append(name)
             else:
-                found[name], room = data, room - size
+                data_by_name[name], remaining_bytes = data, remaining_bytes - size
                 lost.extend(writer.lost)
-        return found
+        return data_by_name
 
-    args = kept({f"args[{index}]": one for index, one in enumerate(error.args)})
-    attributes = {name: one for name, one in vars(error).items() if name == "__notes__" or name[:2] != "__"}
+    args = dump_storable({f"args[{index}]": argument for index, argument in enumerate(error.args)})
+    attributes = {name: attribute for name, attribute in vars(error).items() if name == "__notes__" or name[:2] != "__"}
     fields = _validation_fields(error, lost, depth) if isinstance(error, ValidationError) else native_fields(error)
     state = {
         "args": [args.get(f"args[{index}]") for index in range(len(error.args))],
-        "attributes": kept(attributes),
-        "fields": kept(fields),
+        "attributes": dump_storable(attributes),
+        "fields": dump_storable(fields),
     }
     text = _text_of(error)
     if text is not None and _text_of(_built(type(error), state)) != text:
+        # Encoding replaces lone surrogates, which JSON cannot hold.
         state["text"] = text[: limits.TEXT_CHARACTERS].encode("utf-8", "replace").decode()
     return state
 
 
 def load_exception(cls: type[Exception], state: dict[str, Any]) -> Exception | None:
-    """The exception that `dump_exception` has stored; None if its class cannot be made without its constructor."""
-    with suppress(TypeError):  # a class of a compiled library may be final
+    """Rebuild an exception from the state that `dump_exception` returned.
+
+    Return None if the class cannot be instantiated without its constructor. If the state has a ``text``, the exception
+    is an instance of a subclass that prints it.
+    """
+    with suppress(TypeError):  # A class from a compiled library may not allow subclasses.
         cls = with_text(cls, state["text"]) if "text" in state else cls
     error: Exception | None = _built(cls, state)
     return error
 
 
 def with_text(cls: type[Exception], text: str) -> type[Exception]:
-    """A subclass of the same name whose instances print a text, for those that would need a lost part to make it."""
+    """Return a subclass with the same name whose instances always print `text`.
+
+    This is for exceptions whose own `__str__` needs a part that was not stored.
+    """
     members = {"__str__": lambda _: text, "__module__": cls.__module__, "__qualname__": cls.__qualname__}
     return type(cls)(cls.__name__, (cls,), members)  # type: ignore[misc,no-any-return]
 
 
 def _text_of(error: BaseException | None) -> str | None:
+    """Return the message of an exception; None if there is no exception, or if its `__str__` fails."""
     try:
         return None if error is None else str(error)
     except Exception:  # noqa: BLE001 - the user's code may raise anything
@@ -109,7 +135,7 @@ def _text_of(error: BaseException | None) -> str | None:
 
 
 def _descriptors(cls: type) -> Iterator[tuple[str, Any]]:
-    """Where a class keeps state outside of its dictionary: slots, and fields such as `OSError.filename`."""
+    """Yield the name and descriptor of each native field of an exception class."""
     for base in cls.__mro__:
         for name, member in vars(base).items() if base not in (BaseException, object) else ():
             is_field = isinstance(member, MemberDescriptorType | GetSetDescriptorType) and name[:2] != "__"
@@ -118,40 +144,47 @@ def _descriptors(cls: type) -> Iterator[tuple[str, Any]]:
 
 
 def native_fields(error: BaseException) -> dict[str, Any]:
-    """The state of an exception besides its `args` and its dictionary, for `refill`."""
-    found = {}
+    """Return the state that an exception keeps outside of `args` and its `__dict__`, for `refill`."""
+    fields = {}
     for name, member in () if isinstance(error, BaseExceptionGroup) else _descriptors(type(error)):
-        with suppress(AttributeError):  # not set
+        with suppress(AttributeError):  # The field has no value.
             value = member.__get__(error)
+            # Built-in exceptions report an unset field as None. Setting it to None could change their message.
             if value is not None or member.__objclass__.__module__ != "builtins":
-                found[name] = value
-    return found
+                fields[name] = value
+    return fields
 
 
 def refill(error: BaseException, args: Iterable[Any], attributes: dict[str, Any], fields: dict[str, Any]) -> None:
-    """Give an exception the state of another one, without calling its methods."""
+    """Set the `args`, attributes and native fields of an exception, without calling its methods."""
     BaseException.args.__set__(error, tuple(args))  # type: ignore[attr-defined]
     vars(error).update(attributes)
     for name, member in _descriptors(type(error)):
         if name in fields:
-            with suppress(AttributeError):  # read-only: it comes from the arguments
+            with suppress(AttributeError):  # A read-only field gets its value from the arguments.
                 member.__set__(error, fields[name])
 
 
 def _validation_fields(error: ValidationError, lost: list[str], depth: int) -> dict[str, Any]:
-    lines: list[dict[str, Any]] = [dict(line) for line in error.errors(include_url=False)]
-    for index, line in enumerate(lines):
+    """Return the title and errors of a pydantic `ValidationError`, which keeps them out of reach of `native_fields`.
+
+    An ``input`` or ``ctx`` that cannot be stored becomes None, so that the other details survive.
+    """
+    line_errors: list[dict[str, Any]] = [dict(line_error) for line_error in error.errors(include_url=False)]
+    for index, line_error in enumerate(line_errors):
         for name in ("input", "ctx"):
             try:
-                ExceptionWriter(depth + 3).write(line.get(name))
+                # This is only a trial, at the depth that the part will have: in a dict, in a list, in the exception.
+                ExceptionWriter(depth + 3).write(line_error.get(name))
             except UnstorableError:
                 lost.append(f"errors()[{index}][{name!r}]")
-                line[name] = None
-    return {"title": error.title, "errors": lines}
+                line_error[name] = None
+    return {"title": error.title, "errors": line_errors}
 
 
 def _built(cls: type[Any], state: dict[str, Any]) -> Any:
-    args, fields = [ExceptionReader().read(one) for one in state["args"]], _loaded(state["fields"])
+    """Create an exception of exactly this class from its stored state; None if it cannot be instantiated."""
+    args, fields = [ExceptionReader().read(argument) for argument in state["args"]], _loaded(state["fields"])
     error = _validation_error(cls, fields) if issubclass(cls, ValidationError) else allocated(cls, args)
     if error is not None:
         refill(error, args, _loaded(state["attributes"]), fields)
@@ -159,7 +192,11 @@ def _built(cls: type[Any], state: dict[str, Any]) -> Any:
 
 
 def allocated(cls: type[Any], args: list[Any]) -> Any:
-    """An instance whose constructor was not called; None if the class allows none."""
+    """Create an instance of an exception class without calling `__init__`; None if that is not possible.
+
+    The class's own `__new__` may need other arguments, or return another class as that of `OSError` does. The `__new__`
+    of each base is then tried in turn.
+    """
     for base in cls.__mro__[:-1]:
         with suppress(TypeError, ValueError):
             error = base.__new__(cls, *args)
@@ -169,20 +206,31 @@ def allocated(cls: type[Any], args: list[Any]) -> Any:
 
 
 def _validation_error(cls: type[ValidationError], fields: dict[str, Any]) -> ValidationError | None:
+    """Rebuild a pydantic `ValidationError` from its `_validation_fields`; None if its errors were not stored."""
     if "errors" not in fields:
         return None
-    lines: list[Any] = []
-    for line in fields["errors"]:
-        known: Any = {name: line[name] for name in ("type", "loc", "input", "ctx") if name != "ctx" or line.get(name)}
+    line_errors: list[Any] = []
+    for stored_error in fields["errors"]:
+        details: Any = {
+            name: stored_error[name]
+            for name in ("type", "loc", "input", "ctx")
+            if name != "ctx" or stored_error.get(name)
+        }
         try:
-            is_builtin = cls.from_exception_data("", [known]).errors()[0]["msg"] == line["msg"]
+            # pydantic derives the message from the type. If that fails or differs, a custom error has to carry the
+            # message.
+            is_builtin = cls.from_exception_data("", [details]).errors()[0]["msg"] == stored_error["msg"]
         except (KeyError, TypeError):
             is_builtin = False
-        lines.append(
-            known if is_builtin else known | {"type": PydanticCustomError(line["type"], line["msg"], line.get("ctx"))}
+        line_errors.append(
+            details
+            if is_builtin
+            else details
+            | {"type": PydanticCustomError(stored_error["type"], stored_error["msg"], stored_error.get("ctx"))}
         )
-    return cls.from_exception_data(fields["title"], lines)
+    return cls.from_exception_data(fields["title"], line_errors)
 
 
 def _loaded(parts: dict[str, Any]) -> dict[str, Any]:
+    """Read stored parts by name. Each had its own writer, so each needs its own reader."""
     return {name: ExceptionReader().read(part) for name, part in parts.items()}

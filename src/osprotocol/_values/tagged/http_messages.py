@@ -1,7 +1,8 @@
-"""The requests and responses of httpx and httpx2, which the errors of most API clients hold.
+"""Converts the requests, responses and headers of httpx and httpx2 to JSON data and back.
 
-Whoever handles such an error reads the response's status, headers and body. Of a request, only the method and the
-address without its query are kept: the rest has credentials.
+The exceptions of most API clients hold such objects, and code that handles them reads the response's status, headers
+and body. These must therefore survive when the exception is stored. Of a request, only the method and the URL without
+its query and user information are kept, because the rest may contain credentials.
 """
 
 from __future__ import annotations
@@ -12,11 +13,14 @@ from typing import Any
 
 _LIBRARIES = ("httpx", "httpx2")
 _DROPPED = frozenset(("set-cookie", "authorization", "cookie", "content-encoding", "transfer-encoding"))
-"""Credentials, and how the body was sent: it is kept decoded."""
+"""The headers that are not stored: credentials, and the body's encoding, because the body is stored decoded."""
 
 
 def parts_of(value: Any) -> dict[str, Any] | None:
-    """A request, a response or their headers as JSON data; None for any other value."""
+    """Return a request, a response or a `Headers` object as JSON data; None for any other value.
+
+    A response's body is stored as text. Invalid UTF-8 and NUL characters are replaced, so a binary body changes.
+    """
     cls = type(value)
     if cls.__module__ not in _LIBRARIES:
         return None
@@ -27,15 +31,15 @@ def parts_of(value: Any) -> dict[str, Any] | None:
     if cls.__name__ != "Response":
         return None
     parts = {"status": value.status_code, **(parts_of(value.headers) or {})}
-    with suppress(RuntimeError):  # it has none
+    with suppress(RuntimeError):  # The response has no request.
         parts["request"] = parts_of(value.request)
-    with suppress(RuntimeError):  # it was streamed
+    with suppress(RuntimeError):  # The response was streamed, and its body has not been read.
         parts["body"] = value.content.decode("utf-8", "replace").replace("\0", "\ufffd")
     return parts
 
 
 def made(cls: Any, parts: dict[str, Any]) -> Any:
-    """The instance of a class that has these parts."""
+    """Rebuild a request, a response or a `Headers` object from the data that `parts_of` returned."""
     if "url" in parts:
         return cls(parts["method"], parts["url"])
     headers = [(name.encode(), text.encode()) for name, text in parts["headers"]]

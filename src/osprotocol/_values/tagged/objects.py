@@ -1,4 +1,9 @@
-"""Any ordinary value with its type tags: data, exceptions, and instances of plain classes whose attributes are such."""
+"""Converts any ordinary Python value to tagged JSON and back: data, exceptions and instances of plain classes.
+
+This is the entry point for values without a declared type, which the agent adapters and tracked state have to store. A
+part that JSON has no form for is tagged with the name of its class; `data.py` describes the format. A *plain class* is
+one whose whole state is in its attributes, unlike a lock or a socket.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +18,10 @@ __all__ = ["ObjectWriter", "UnstorableError", "dump_tagged", "load_tagged"]
 
 
 class ObjectWriter(ExceptionWriter):
-    """Writes instances of plain classes too."""
+    """An `ExceptionWriter` that also writes instances of plain classes, attribute by attribute."""
 
     def _live(self, value: Any) -> Any:
+        # Exceptions count as native. They and httpx objects have their own forms, which the base classes write.
         if kind_of(value) != "object" or is_native(type(value)) or http_messages.parts_of(value) is not None:
             return super()._live(value)
         self._note(value)
@@ -23,18 +29,18 @@ class ObjectWriter(ExceptionWriter):
 
 
 def dump_tagged(value: Any) -> Any:
-    """A value as JSON data. Data that JSON has a form for stays as it is.
+    """Return a value as tagged JSON data. JSON's own values stay as they are.
 
     Raises:
-        UnstorableError: it has a part such as a function, a lock or a connection.
+        UnstorableError: the value has a part such as a function, a lock or a connection.
     """
     return ObjectWriter().write(value)
 
 
 def load_tagged(data: Any) -> Any:
-    """The value that `dump_tagged` has written.
+    """Return the value that `dump_tagged` wrote.
 
     Raises:
-        LookupError: it names a class that is not loaded.
+        LookupError: the data names a class that is not loaded.
     """
     return ExceptionReader().read(data)
