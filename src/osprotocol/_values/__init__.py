@@ -1,1 +1,1 @@
-"""What a value is: how it is compared, copied, shown and stored."""
+"""User values, such as inputs and results: how they are stored, compared, copied and redacted."""

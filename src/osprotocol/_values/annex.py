@@ -1,8 +1,12 @@
-"""The annex of a stored value: notes on what its JSON does not say, written as whitespace after that JSON.
+"""Encodes type metadata, the facts about a stored value that JSON cannot express, as whitespace after the JSON.
 
-Every reader of JSON ignores it, and it goes wherever the text goes. It is `_MARK`, followed by the bits of the notes'
-deflated JSON, with a space for 0 and a tab for 1. JSON cannot have a tab in a string, so no value looks like an annex.
-Stored values have this format, so it never changes. `serialization/restoration.py` defines the notes.
+JSON does not say that a list was a tuple, or which time zone a datetime had. Such facts are collected in a dict of
+*notes*, whose keys `serialization/restoration.py` defines. The encoded notes are the value's *type metadata*. Every
+JSON parser ignores trailing whitespace, so the metadata needs no column and goes wherever the text goes.
+
+The metadata is `_MARK`, followed by the bits of the notes' deflated JSON, with a space for 0 and a tab for 1. JSON
+cannot have a literal tab in a string, so no user data looks like metadata. Stored values have this format, so it must
+never change.
 """
 
 from __future__ import annotations
@@ -19,51 +23,59 @@ from osprotocol._foundation import limits
 from osprotocol.errors import InvalidValueError
 
 Notes: TypeAlias = dict[str, Any]
+"""Decoded type metadata: a tree shaped like the value, such as ``{"fields": {"size": {"as": "tuple"}}}``."""
 
 ANNEX_CHARACTERS: Final = " \t"
-"""What an annex consists of, for SQL that separates it from the JSON."""
+"""The characters that type metadata consists of, for SQL that separates the metadata from the JSON."""
 _LAST: Final = frozenset((" ", "\t", b" ", b"\t"))
-"""What a text with an annex ends with."""
+"""The possible last characters of a text with type metadata, as `str` and as `bytes`."""
 PROVENANCE: Final = "of"
-"""The note on the classes that wrote a value; see `serialization/provenance.py`."""
+"""The key of the note that names the classes in a value; see `serialization/provenance.py`."""
 _MARK: Final = "\t \t\t  \t \t   \t\t\t "
+"""The 16 characters with which type metadata begins."""
 _MARK_BYTES: Final = _MARK.encode()
 _WORDS: Final = b'"numpy":"<i8","array":true,"as":"tuple","zone":"Europe/America/{"items":[0,{"fields":{"":{"set":["'
-"""The preset dictionary of the compression."""
+"""The preset dictionary for zlib, with frequent pieces of notes. Stored notes cannot be inflated without it."""
 _WINDOW: Final = -15
+"""The ``wbits`` for zlib. A negative number selects raw deflate, without a header or checksum."""
 _CACHED_BYTES: Final = 512
+"""The encoding of notes is cached if their JSON is at most this long."""
 _TO_BLANKS, _TO_BITS = str.maketrans("01", " \t"), str.maketrans(" \t", "01")
 _WHITESPACE = re.compile(r"\s*")
 _BETWEEN = re.compile(r"[\s,:]*")
 _SKIPPING = json.JSONDecoder(parse_int=len, parse_float=len)
+"""A decoder that only finds where a value ends. It does not convert numbers, which can be slow or fail for long
+ones."""
 
 
 class Annexed(NamedTuple):
-    """JSON data from outside, with the annex that came with it."""
+    """Parsed JSON data from an HTTP request, together with the encoded type metadata that came with it."""
 
     data: Any
     annex: str
 
 
 def annex_for(notes: Notes | None) -> str:
-    """The annex that holds these notes; empty if there are none."""
+    """Encode notes as type metadata, to append to a value's JSON. Return an empty string if there are no notes."""
     if not notes:
         return ""
-    text = to_json(notes)
-    return _annex_with(text) if len(text) <= _CACHED_BYTES else _annex_with.__wrapped__(text)
+    notes_json = to_json(notes)
+    # Long notes bypass the cache, which would keep them in memory.
+    return _annex_with(notes_json) if len(notes_json) <= _CACHED_BYTES else _annex_with.__wrapped__(notes_json)
 
 
-@lru_cache(maxsize=256)  # the values of one type mostly have the same notes
-def _annex_with(text: bytes) -> str:
-    deflating = zlib.compressobj(wbits=_WINDOW, zdict=_WORDS)
-    return unpack(deflating.compress(text) + deflating.flush())
+@lru_cache(maxsize=256)  # values of one type mostly have the same notes
+def _annex_with(notes_json: bytes) -> str:
+    """Compress the JSON of notes, and encode the result as whitespace."""
+    compressor = zlib.compressobj(wbits=_WINDOW, zdict=_WORDS)
+    return unpack(compressor.compress(notes_json) + compressor.flush())
 
 
 def pack(annex: str) -> bytes:
-    """The deflated notes that an annex spells.
+    """Convert type metadata from whitespace to bytes, which are the deflated notes.
 
     Raises:
-        ValueError: the annex is damaged.
+        ValueError: the metadata is damaged.
     """
     bits = annex[len(_MARK) :].translate(_TO_BITS)
     try:
@@ -72,45 +84,46 @@ def pack(annex: str) -> bytes:
         raise ValueError(str(error)) from None
 
 
-def unpack(data: bytes) -> str:
-    """The annex that spells these deflated notes."""
-    return _MARK + f"{int.from_bytes(data):0{8 * len(data)}b}".translate(_TO_BLANKS)
+def unpack(deflated: bytes) -> str:
+    """Convert deflated notes to type metadata in its whitespace form. This reverses `pack`."""
+    return _MARK + f"{int.from_bytes(deflated):0{8 * len(deflated)}b}".translate(_TO_BLANKS)
 
 
 def has_annex(text: str | bytes) -> bool:
-    """Whether a stored value has an annex. No other JSON that we write ends with whitespace."""
+    """Return whether a stored value has type metadata. No other JSON that we write ends with whitespace."""
     return text[-1:] in _LAST
 
 
 def contains_annex(text: str | bytes) -> bool:
-    """Whether any value in a JSON text has an annex."""
+    """Return whether any value in a JSON text has type metadata, including a value nested in an object or list."""
     return _MARK in text if isinstance(text, str) else _MARK_BYTES in text
 
 
 def annex_of(text: str | bytes | None) -> str:
-    """The annex at the end of a JSON text; empty if it has none."""
+    """Return the type metadata at the end of a JSON text, or an empty string if there is none."""
     if text is None or text[-1:] not in _LAST:
         return ""
-    blanks = text[len(text.rstrip()) :]
-    found = blanks if isinstance(blanks, str) else blanks.decode()
-    return found if found.startswith(_MARK) else ""
+    trailing = text[len(text.rstrip()) :]
+    whitespace = trailing if isinstance(trailing, str) else trailing.decode()
+    return whitespace if whitespace.startswith(_MARK) else ""
 
 
 def without_annex(data: AnyStr) -> AnyStr:
-    """The JSON alone."""
+    """Return a stored value's JSON without its type metadata."""
     return data.rstrip()
 
 
 def notes_in(text: str | bytes) -> Notes:
-    """The notes in the annex of a JSON text; empty if it has none.
+    """Decode the type metadata at the end of a JSON text. Return an empty dict if there is none.
 
     Raises:
-        ValueError: the annex is damaged.
+        ValueError: the metadata is damaged.
     """
     annex = annex_of(text)
     if len(annex) <= len(_MARK):
         return {}
     try:
+        # Metadata can come from outside, so the size that it may inflate to is limited.
         notes = from_json(zlib.decompressobj(_WINDOW, _WORDS).decompress(pack(annex), limits.VALUE_BYTES))
     except zlib.error as error:
         raise ValueError(str(error)) from None
@@ -120,28 +133,40 @@ def notes_in(text: str | bytes) -> Notes:
 
 
 def annex_of_field(text: str, name: str) -> str:
-    """The annex for one field of an object, from that of the object.
+    """Return the type metadata that one field of a stored answer needs to be stored as a value of its own.
+
+    Args:
+        text: the JSON of an object, with its type metadata.
+        name: the key of the field.
 
     Raises:
-        InvalidValueError: that is damaged.
+        InvalidValueError: the object's metadata is damaged.
     """
     try:
         notes = notes_in(text)
-        own = notes.get("fields", {}).get(name, {}) | {key: True for key in notes if key == "exact"}
-        layout, *rest = notes.get(PROVENANCE, [{}])
-        return annex_for(own | ({PROVENANCE: [layout["."][name], *rest]} if name in layout.get(".", ()) else {}))
+        # The notes "exact" and `PROVENANCE` exist only on a whole value, so the field inherits them.
+        field_notes = notes.get("fields", {}).get(name, {}) | {key: True for key in notes if key == "exact"}
+        # The layout says where the classes are. Under ".", it has a layout for each key of the outermost dict.
+        layout, *other_provenance = notes.get(PROVENANCE, [{}])
+        return annex_for(
+            field_notes | ({PROVENANCE: [layout["."][name], *other_provenance]} if name in layout.get(".", ()) else {})
+        )
     except (ValueError, AttributeError, TypeError) as error:
         raise InvalidValueError("answer", (("$", f"cannot be restored: {error}"),)) from None
 
 
 def split_json(text: str) -> list[str]:
-    """The items of a list, or the keys and values of an object, each with the whitespace after it."""
+    """Split a valid JSON list into the texts of its items, or an object into alternating keys and values.
+
+    Each text includes the whitespace after it, so a value keeps its type metadata.
+    """
     return [text[span.start : _skip(_WHITESPACE, text, span.stop)] for span in spans_in(text)]
 
 
 def spans_in(text: str) -> list[slice]:
-    """Where the items of a list are, or the keys and values of an object."""
+    """Return the spans of the items of a valid JSON list, or of the alternating keys and values of an object."""
     spans: list[slice] = []
+    # Start after the opening bracket.
     end = _skip(_WHITESPACE, text, 0) + 1
     while True:
         start = _skip(_BETWEEN, text, end)
@@ -152,4 +177,5 @@ def spans_in(text: str) -> list[slice]:
 
 
 def _skip(pattern: re.Pattern[str], text: str, position: int) -> int:
+    """Return the position after the match of a pattern that can be empty, and so always matches."""
     return pattern.match(text, position).end()  # type: ignore[union-attr]

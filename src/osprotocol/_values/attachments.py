@@ -1,4 +1,10 @@
-"""Files and links in a payload's JSON. A file's content is not in that JSON: it is stored as a large value."""
+"""Finds, describes and converts the files and links in the payload of an approval.
+
+In a payload's JSON, a `Link` is an object with the key ``$link``, and a `File` is an object with the key ``$file``. A
+stored file has only its name, media type, size and SHA-256 digest there. Its content is stored separately as a large
+value under that digest, so the payload stays small. Until then, the content travels beside the JSON in a `WithFiles`.
+In an HTTP request it is embedded instead, as base64 in the field ``data``.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +19,20 @@ from osprotocol.errors import InvalidValueError
 
 _DIGEST: Final = re.compile("[0-9a-f]{64}")
 _NOT_IN_NAMES: Final = re.compile(r'[\\/:*?"<>|\x00-\x1f]')
+"""Matches the characters that some file system does not allow in a name."""
 _FILE_FIELDS: Final = {FILE: str, "type": str, "size": int, "sha256": str}
+"""The keys of a stored file with their types, in the order of the fields of `Attachment`."""
 
 
 class Attachment(NamedTuple):
-    """The metadata of a file in a payload."""
+    """The metadata of a file in a payload.
+
+    Attributes:
+        name: the file's name as its sender gave it. Use `safe_name` to save the file.
+        type: the media type, such as ``image/png``.
+        size: the length of the content in bytes.
+        sha256: the digest under which the content is stored.
+    """
 
     name: str
     type: str
@@ -33,12 +48,18 @@ class Attachment(NamedTuple):
 
     @property
     def safe_name(self) -> str:
-        """The name to save it under: no path, no hidden file, and no character that disguises its extension."""
+        """A name to save the file under: not a path, not hidden, and with no character that disguises the extension."""
         return _NOT_IN_NAMES.sub("_", strip_invisible(self.name)).strip(". ") or "file"
 
 
 class WithFiles(str):
-    """The JSON of a payload, with the contents of its files by digest. None means that the store has the content."""
+    """The JSON of a payload, with the contents of its files attached.
+
+    String operations return a plain `str`, and so drop the contents.
+
+    Attributes:
+        contents: the content of each file by its digest. None means that the store already has that content.
+    """
 
     __slots__ = ("contents",)
     contents: Mapping[str, bytes | None]
@@ -54,13 +75,16 @@ def with_files(text: str, contents: Mapping[str, bytes | None]) -> str:
 
 
 def contents_of(text: str | None) -> dict[str, bytes]:
-    """Return the file contents attached to a payload's JSON."""
-    found = text.contents if isinstance(text, WithFiles) else {}
-    return {digest: data for digest, data in found.items() if data is not None}
+    """Return the file contents attached to a payload's JSON by digest, except those that the store already has."""
+    contents = text.contents if isinstance(text, WithFiles) else {}
+    return {digest: data for digest, data in contents.items() if data is not None}
 
 
 def attachment_of(value: Any) -> Attachment | None:
-    """Return the file that a JSON value represents. An object with any other field is plain data, and shown in full."""
+    """Return the metadata of the stored file that a JSON value represents, or None if the value is not one.
+
+    An object with any additional field counts as plain data, so that approvers see all of its fields.
+    """
     if not isinstance(value, dict) or FILE not in value:
         return None
     if {name: type(field) for name, field in value.items()} != _FILE_FIELDS:
@@ -78,7 +102,12 @@ def link_of(value: Any) -> Link | None:
 
 
 def replaced(value: Any, replace: Callable[[dict[str, Any]], Any]) -> Any:
-    """Copy JSON data with `replace` applied to each possible file or link. A None result keeps the object."""
+    """Return a copy of JSON data in which files and links are replaced.
+
+    Args:
+        replace: called with each object that has the key ``$file`` or ``$link``, valid or not. It returns the
+            replacement, or None to keep the object and search inside it.
+    """
     if type(value) is list:
         return [replaced(item, replace) for item in value]
     if type(value) is not dict:
@@ -89,31 +118,32 @@ def replaced(value: Any, replace: Callable[[dict[str, Any]], Any]) -> Any:
 
 
 def attachments_in(value: Any) -> list[Attachment]:
-    """Return the distinct files in JSON data."""
-    found: dict[Attachment | None, None] = {}
-    replaced(value, lambda part: found.setdefault(attachment_of(part)))
-    return [attachment for attachment in found if attachment is not None]
+    """Return the distinct files in JSON data, in order of appearance."""
+    seen: dict[Attachment | None, None] = {}
+    # This only visits the objects, because the callback returns None. The dict serves as an ordered set.
+    replaced(value, lambda part: seen.setdefault(attachment_of(part)))
+    return [attachment for attachment in seen if attachment is not None]
 
 
 def digests_in(text: str | None) -> set[str]:
     """Return the digests of the files in a payload's JSON."""
-    return {one.sha256 for one in attachments_in(decode(text))} if text and FILE in text else set()
+    return {attachment.sha256 for attachment in attachments_in(decode(text))} if text and FILE in text else set()
 
 
-def has_other_files(changed: Any, asked: Any) -> bool:
+def has_other_files(edited: Any, original: Any) -> bool:
     """Return whether an edited payload has a file, with or without content, that the original payload lacks."""
 
     def files_in(value: Any) -> list[dict[str, Any]]:
-        found: list[dict[str, Any]] = []
-        replaced(value, lambda part: found.append(part) if FILE in part and part.keys() & {"sha256", "data"} else None)
-        return found
+        files: list[dict[str, Any]] = []
+        replaced(value, lambda part: files.append(part) if FILE in part and part.keys() & {"sha256", "data"} else None)
+        return files
 
-    known = files_in(asked)
-    return any(file not in known for file in files_in(changed))
+    original_files = files_in(original)
+    return any(file not in original_files for file in files_in(edited))
 
 
 def described(value: Any) -> Any:
-    """Return JSON data with each file and link replaced by a one-line description."""
+    """Return a copy of JSON data with each file and link replaced by a one-line description."""
     return replaced(value, describe)
 
 
@@ -127,13 +157,13 @@ def describe(value: Any) -> str | None:
 
 
 def file_of(value: Any, contents: Mapping[str, bytes]) -> File | None:
-    """Return the file that a JSON value represents, if its content is in `contents`."""
+    """Return the `File` that a JSON value represents. Return None if it is no file, or `contents` lacks its digest."""
     file = attachment_of(value)
     return File(contents[file.sha256], file.name, file.type) if file and file.sha256 in contents else None
 
 
 def inline(text: str) -> Any:
-    """Return a payload's data with its file contents embedded, to send to a server."""
+    """Parse a payload's JSON and embed its attached file contents, so that the data can be sent to a server."""
     contents = contents_of(text)
 
     def with_content(part: dict[str, Any]) -> dict[str, Any] | None:
@@ -144,7 +174,9 @@ def inline(text: str) -> Any:
 
 
 def detach(value: Any, contents: dict[str, bytes]) -> Any:
-    """Reverse `inline`: move the file contents of incoming JSON data to `contents`, and return the rest.
+    """Move the embedded file contents of incoming JSON data into `contents`, and return the data without them.
+
+    This reverses `inline`.
 
     Raises:
         InvalidValueError: a file is not valid.
@@ -157,6 +189,7 @@ def detach(value: Any, contents: dict[str, bytes]) -> Any:
             file: File = File.validate(part)
         except ValueError as error:
             raise InvalidValueError(f"file {part[FILE]!r:.100}", (("$", str(error)),)) from None
+        # In this block, `to_json` puts the content into `contents` and leaves it out of the JSON.
         with contents_in(contents):
             return file.to_json()
 

@@ -1,4 +1,13 @@
-"""Reads iterators that may be endless, in bounded memory."""
+"""Reads iterators that may be endless, in bounded memory.
+
+A step may return a generator, whose items must be collected before they can be stored. ``list(generator)`` would
+exhaust the memory if the generator never ends. `Allowance.drain` reads in batches instead, holds the items compressed
+where it can, and raises as soon as a size limit is exceeded. `serialization/codec.py` makes one `Allowance` for each
+value.
+
+The *kind* of a class, such as "atom" (immutable, without parts) or "record" (a model or dataclass), is defined in
+`inspection/kinds.py`.
+"""
 
 from __future__ import annotations
 
@@ -31,103 +40,133 @@ from osprotocol._values.inspection.traversal import PLAIN, classes_in, levels_of
 from osprotocol.errors import LimitExceededError
 
 _BATCH_ITEMS: Final = 4_096
+"""The most items that are read between two checks of the limits."""
 _BATCH_BYTES: Final = 65_536
+"""After a batch that is smaller than this, the number of items per batch doubles. Otherwise it halves."""
 _OBJECT_BYTES: Final = 300
-"""What `getsizeof` leaves out of an object, such as the dict of its fields."""
+"""An estimate of what `getsizeof` leaves out of an object, such as the dict of its fields."""
 _ITEM_BYTES: Final = 40
-"""A number in a list."""
+"""An estimate of the memory for one item of a finished list: that of a number and the pointer to it."""
 _FLAT: Final = PLAIN | {tuple}
+"""The classes of plain data: those of JSON, and tuples."""
 _REDUCIBLE: Final = (date, datetime, time, timedelta, Decimal)
-"""The atoms that are made again from the arguments that their `__reduce__` gives."""
+"""The immutable classes that can be rebuilt from the arguments that their `__reduce_ex__` returns."""
 
 
 class Drained(list[Any]):
-    """The items of an iterator. They come back as an iterator."""
+    """A list of the items that an iterator yielded. The class marks the list to be loaded as an iterator again."""
 
     __slots__ = ()
 
 
 class Restored(chain):  # type: ignore[type-arg]
-    """An iterator that was stored, and can be stored again."""
+    """The iterator that a stored `Drained` is loaded as. Unlike other iterators, it can be stored again."""
 
     __slots__ = ()
 
 
 def is_lazy(cls: type) -> bool:
-    """Whether the instances of a class make their items while they are read, so that these may be too many."""
+    """Return whether instances of a class produce their items on demand, and so may have too many to hold."""
     return cls is range or (kind_of_class(cls) in ("iterator", "object") and issubclass(cls, Iterable))
 
 
 class Allowance:
-    """What the iterators in one value may yield together.
+    """The size limits that all iterators in one value share, and how much of them is used.
 
     Args:
-        what: how errors name the value.
-        limit_name: the limit for its JSON.
+        value_name: how errors name the value, for example "result of step 'load'".
+        limit_name: the name of the constant in `limits` that bounds the value's JSON.
 
     Attributes:
-        error: what one of them has raised during validation, which keeps only its text.
+        error: the exception that an iterator raised during validation, or None. Pydantic keeps only its text, so the
+            validator saves it here for the codec to raise.
+        _json_bytes: the length of the JSON of the batches that were compressed. It counts toward `limit_name`.
+        _loose_bytes: the estimated memory of the first objects, which are held unchanged and count toward no limit.
+        _memory_bytes: the estimated memory of everything else that is held. It counts toward ``ITERATOR_BYTES``.
     """
 
     __slots__ = ("_json_bytes", "_limit_name", "_loose_bytes", "_memory_bytes", "_what", "error")
 
-    def __init__(self, what: str, limit_name: str) -> None:
-        self._what, self._limit_name = what, limit_name
+    def __init__(self, value_name: str, limit_name: str) -> None:
+        self._what, self._limit_name = value_name, limit_name
         self._json_bytes = self._loose_bytes = self._memory_bytes = 0
         self.error: Exception | None = None
 
-    def drain(self, lazy: Iterable[Any]) -> list[Any]:
-        """All items. Until their end is reached, they are held in a compact form.
+    def drain(self, iterable: Iterable[Any]) -> list[Any]:
+        """Read an iterable to its end, and return its items as a list.
+
+        Items that were held in compressed form are returned as copies.
 
         Raises:
-            LimitExceededError: they are too many.
+            LimitExceededError: the items exceed a limit, together with those of the value's earlier iterators.
         """
+        # The value's earlier iterators may already have exceeded the limit.
         self._use(0)
-        items, held, size = iter(lazy), list[Iterable[Any]](), 1
-        while batch := list(islice(items, size)):
-            before = self._json_bytes + self._loose_bytes + self._memory_bytes
-            held.append(without_collections(self._hold, batch))
-            is_small = self._json_bytes + self._loose_bytes + self._memory_bytes - before < _BATCH_BYTES
-            size = min(2 * size, _BATCH_ITEMS) if is_small else max(size // 2, 1)
-        found = list(chain.from_iterable(held))
-        self._memory_bytes += _ITEM_BYTES * len(found)  # it counts against the next iterator
-        return found
+        iterator, batches, batch_size = iter(iterable), list[Iterable[Any]](), 1
+        while batch := list(islice(iterator, batch_size)):
+            bytes_before = self._json_bytes + self._loose_bytes + self._memory_bytes
+            # The garbage collector is paused, because compressing creates many objects and no cycles to collect.
+            batches.append(without_collections(self._hold, batch))
+            is_small = self._json_bytes + self._loose_bytes + self._memory_bytes - bytes_before < _BATCH_BYTES
+            batch_size = min(2 * batch_size, _BATCH_ITEMS) if is_small else max(batch_size // 2, 1)
+        items = list(chain.from_iterable(batches))
+        self._memory_bytes += _ITEM_BYTES * len(items)  # checked when the next iterator is read
+        return items
 
     def _hold(self, batch: list[Any]) -> Iterable[Any]:
-        """Objects stay as they are until they fill half of ITERATOR_BYTES. After that, they count by their JSON."""
+        """Count a batch toward the limits, and return an iterable that yields its items later.
+
+        Batches with objects other than plain data are held unchanged until they fill half of ``ITERATOR_BYTES``. All
+        other batches count by the length of their JSON, and are compressed. A batch that cannot be written as JSON is
+        held unchanged, and counts by its memory.
+        """
         classes = classes_in(batch)
         if self._loose_bytes < limits.ITERATOR_BYTES // 2 and not classes <= _FLAT:
             self._loose_bytes += _size_of(batch)
             return batch
         with suppress(PydanticSerializationError, RecursionError):
-            if not any(map(is_lazy, classes)):  # writing them would read them
+            if not any(map(is_lazy, classes)):  # writing a nested iterator would consume it
+                # In the JSON of the whole list, one comma replaces the two brackets of a batch.
                 self._json_bytes += len(to_json(batch, by_alias=False, fallback=_least_data)) - 1
                 self._check(self._what, self._json_bytes, self._limit_name)
                 return self._packed(batch, frozenset())
         return self._unpacked(batch)
 
-    def _packed(self, values: list[Any], above: frozenset[int]) -> Iterator[Any]:
-        """Copies of values, which wait as compressed columns until they are read. `above` is what holds them."""
+    def _packed(self, values: list[Any], ancestor_ids: frozenset[int]) -> Iterator[Any]:
+        """Compress values, and return a lazy iterator that rebuilds copies of them in order.
+
+        Containers and objects are taken apart recursively into columns of scalars, and each column is held as
+        compressed JSON. For example, a list of dataclasses becomes one column for each field. Values that cannot be
+        taken apart are held unchanged. The compression happens in this call, and the iterator must not refer to the
+        compressed originals, or their memory would not be freed.
+
+        Args:
+            ancestor_ids: the addresses of the containers that hold these values, to detect cycles.
+        """
         classes: list[Any] = list(set(map(type, values)))
         if SCALARS.issuperset(classes):
-            data = zlib.compress(to_json(values), 1)
-            self._use(len(data))
-            return chain.from_iterable(map(from_json, map(zlib.decompress, [data])))
+            compressed = zlib.compress(to_json(values), 1)
+            self._use(len(compressed))
+            return chain.from_iterable(map(from_json, map(zlib.decompress, [compressed])))
+        # Compress the values of each class separately, with a column that says which class comes next.
         if len(classes) > 1:
-            groups = [self._packed([one for one in values if type(one) is cls], above) for cls in classes]
-            order = self._packed(list(map(classes.index, map(type, values))), above)
-            return map(next, map(groups.__getitem__, order))
-        cls, distinct = classes[0], dict(zip(map(address, values), values, strict=True))
-        if not above.isdisjoint(distinct):
-            return self._unpacked(values)  # they contain themselves
-        pack = partial(self._packed, above=above.union(distinct))
-        if len(distinct) < len(values):  # such as the members of an enum
-            places = dict(zip(distinct, count()))
-            shared = cache(partial(list[Any], self._packed(list(distinct.values()), above)))
-            return (shared()[place] for place in pack([places[address(one)] for one in values]))
+            groups = [self._packed([value for value in values if type(value) is cls], ancestor_ids) for cls in classes]
+            class_indexes = self._packed(list(map(classes.index, map(type, values))), ancestor_ids)
+            return map(next, map(groups.__getitem__, class_indexes))
+        cls, value_by_address = classes[0], dict(zip(map(address, values), values, strict=True))
+        if not ancestor_ids.isdisjoint(value_by_address):
+            return self._unpacked(values)  # a value contains itself
+        pack = partial(self._packed, ancestor_ids=ancestor_ids.union(value_by_address))
+        # An object that occurs several times, such as an enum member, is compressed once and referred to by index.
+        if len(value_by_address) < len(values):
+            index_by_address = dict(zip(value_by_address, count()))
+            distinct_copies = cache(partial(list[Any], self._packed(list(value_by_address.values()), ancestor_ids)))
+            return (distinct_copies()[index] for index in pack([index_by_address[address(value)] for value in values]))
+        # Collections, including named tuples, become a column of all their items and a column of their lengths.
         if cls in (list, tuple, set, frozenset) or (issubclass(cls, tuple) and hasattr(cls, "_make")):
-            make = getattr(cls, "_make", cls)
-            return map(make, map(islice, repeat(pack(flat(values))), pack(list(map(len, values)))))
+            constructor = getattr(cls, "_make", cls)
+            return map(constructor, map(islice, repeat(pack(flat(values))), pack(list(map(len, values)))))
+        # Dicts that all have the same keys get a column for each key.
         if cls is dict and (table := Table(values)).names:
             rows = zip(*[pack(column) for _, column in table.columns()], strict=True)
             return map(dict, map(zip, repeat(table.names), rows))
@@ -137,27 +176,30 @@ class Allowance:
         if cls is bytes:
             return map(bytes.fromhex, pack(list(map(bytes.hex, values))))
         if cls in _REDUCIBLE or issubclass(cls, PurePath):
-            return starmap(cls, pack([one.__reduce_ex__(4)[1] for one in values]))
+            return starmap(cls, pack([value.__reduce_ex__(4)[1] for value in values]))
+        # These objects have all their state in attributes, so the dicts of their attributes are enough.
         if cls is UUID or (kind_of_class(cls) == "record" and not is_native(cls)):
             return map(partial(_instance, cls), pack(list(map(attributes_of, values))))
         return self._unpacked(values)
 
     def _unpacked(self, values: list[Any]) -> Iterator[Any]:
+        """Count values toward the memory limit at their full size, and return an iterator over the originals."""
         self._use(_size_of(values))
         return iter(values)
 
     def _use(self, memory_bytes: int) -> None:
+        """Add to the memory in use, and raise `LimitExceededError` if the total exceeds ``ITERATOR_BYTES``."""
         self._memory_bytes += memory_bytes
         self._check(f"the objects that iterators yield for the {self._what}", self._memory_bytes, "ITERATOR_BYTES")
 
     @staticmethod
-    def _check(what: str, size: int, limit_name: str) -> None:
+    def _check(value_name: str, size: int, limit_name: str) -> None:
         if size > (limit := getattr(limits, limit_name)):
-            raise LimitExceededError(what, size, limit_name, limit)
+            raise LimitExceededError(value_name, size, limit_name, limit)
 
 
 def _size_of(values: list[Any]) -> int:
-    """About how much memory they take."""
+    """Estimate the memory that values take in bytes, including everything nested in them."""
     size = 0
     for level, classes in levels_of(values):
         has_objects = any(kind_of_class(cls) != "atom" for cls in classes - _FLAT)
@@ -166,12 +208,13 @@ def _size_of(values: list[Any]) -> int:
 
 
 def _least_data(value: Any) -> Any:
-    """For a value that pydantic does not know, data that is no longer than its JSON."""
+    """Return a substitute for a value that pydantic cannot write, whose JSON is no longer than the real one."""
     return dict(parts_of(value)) if kind_of(value) == "record" else 0
 
 
 def _instance(cls: type, attributes: dict[str, Any]) -> Any:
-    made: Any = object.__new__(cls)
+    """Create an instance with these attributes, without calling its `__init__` or `__setattr__`."""
+    instance: Any = object.__new__(cls)
     for name, value in attributes.items():
-        set_attribute(made, name, value)
-    return made
+        set_attribute(instance, name, value)
+    return instance

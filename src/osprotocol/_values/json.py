@@ -1,4 +1,8 @@
-"""JSON encoding of osprotocol's own records, and digests."""
+"""Encodes and decodes the JSON of osprotocol's own records, and computes digests.
+
+These records are plain data that the engine wrote itself, so a failure to read one means that the database is corrupt.
+User values go through `serialization/` instead, and JSON from outside through `parsing.py`.
+"""
 
 from __future__ import annotations
 
@@ -23,17 +27,20 @@ def digest(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()
 
 
-def decode_or(data: str | None, kind: type[T], otherwise: T) -> T:
-    """Decode a record for display; return `otherwise` if it is corrupt or not of type `kind`."""
+def decode_or(data: str | None, expected_type: type[T], default: T) -> T:
+    """Decode a record for display. Return `default` if the record is corrupt or not an instance of `expected_type`."""
     try:
-        found = decode(data)
+        decoded = decode(data)
     except CorruptDatabaseError:
-        return otherwise
-    return found if isinstance(found, kind) else otherwise
+        return default
+    return decoded if isinstance(decoded, expected_type) else default
 
 
 def reads_stored(function: Callable[P, T]) -> Callable[P, T]:
-    """Decorate a function that parses stored records. They were validated on write, so a failure means corruption.
+    """Decorate a function that parses stored records, so that its errors are reported as corruption.
+
+    Records are validated when they are written, so an error such as a `KeyError` means that one is damaged. An
+    `OSProtocolError` passes through unchanged.
 
     Raises:
         CorruptDatabaseError: from the decorated function, if a record has an unexpected shape.

@@ -1,10 +1,12 @@
-"""Large values: a record holds a placeholder, and the value's JSON is stored separately under its digest.
+"""Builds and recognizes the placeholders of large values.
 
-The placeholder is JSON too (digest, size and preview), so that SQL can read it. It begins with a space, and so does
-a record that contains it. No other JSON that we write has a space before a value, and user data cannot produce one:
-a value that looks like a placeholder is stored without the space.
+A value over `LARGE_BYTES` is stored once, in a separate table under its digest. A *record*, the JSON text in a column
+such as an event's value, holds only a placeholder with the value's digest, size and preview. The placeholder is JSON
+too, so that SQL can read it.
 
-Some records hold more than the value, for example how a child run ended. The value is then their last field.
+A placeholder begins with a space, and so does a record that contains one. No other JSON that we write has a space
+before a value, so user data that looks like a placeholder is never taken for one. Some records hold more than the
+value, for example how a child run ended. The value is then their last field; see `with_last_field`.
 """
 
 from __future__ import annotations
@@ -19,19 +21,26 @@ from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.redaction import hide, mark_of
 
 LARGE_BYTES: Final = 65_536
-"""Longer JSON is stored once, however many records refer to it."""
+"""A value with longer JSON is stored separately, and only once, however many records refer to it."""
 WHOLE_BYTES: Final = 1_048_576
-"""Up to this size, runs, steps, events and requests show programs a large value in full; above it, a preview."""
+"""Up to this size, the API includes a large value in full in runs, steps, events and requests. Above it, a preview."""
 HAS_LARGE_VALUE_SQL: Final = "substr(value, 1, 1) = ' '"
-"""`has_large_value` as a condition on the column ``value``."""
+"""The test of `has_large_value` as an SQL condition on the column ``value``."""
 _PREVIEW_BYTES = 512
 _PLACEHOLDER_PREFIX = ' {"digest":"'
 _PLACEHOLDER = re.compile(r' \{"digest":"([0-9a-f]{64})","size":([0-9]+),"preview":')
 _TRUNCATED_NUMBER = re.compile(r"(?<![-+.0-9eE])[-+.0-9eE]{1,40}\Z")
+"""Matches a number at the end of a preview, which is dropped because it may have lost digits."""
 
 
 class Large(str):
-    """The text of a record with its large value loaded, so that no read is needed."""
+    """The text of a record with its large value attached, so that the value need not be read from the store.
+
+    String operations return a plain `str`, and so drop the value.
+
+    Attributes:
+        data: the JSON of the large value, with its type metadata.
+    """
 
     __slots__ = ("data",)
     data: bytes
@@ -51,6 +60,7 @@ def placeholder_for(data: bytes) -> Large:
 
 def is_large(text: str) -> bool:
     """Return whether a value's JSON is large enough to be stored separately."""
+    # A character takes at most four bytes, so the first test avoids encoding short texts.
     return 4 * len(text) > LARGE_BYTES and len(text.encode()) > LARGE_BYTES
 
 
@@ -60,7 +70,10 @@ def text_of(value_digest: str, size: int, preview: Any) -> str:
 
 
 def preview_of(data: bytes) -> Any:
-    """Return as much of the start of a value as fits in a preview. A truncated string stays a string."""
+    """Parse the first `_PREVIEW_BYTES` of a value's JSON, or return None if they cannot be parsed.
+
+    Open lists, objects and strings are closed, so the preview has the same shape as the value.
+    """
     prefix = data[:_PREVIEW_BYTES].decode("utf-8", "ignore")
     try:
         return from_json(_TRUNCATED_NUMBER.sub("", prefix), allow_partial="trailing-strings")
@@ -80,17 +93,24 @@ def needs_loading(text: str | None) -> bool:
 
 def large_value_in(text: str) -> tuple[str, int] | None:
     """Return the digest and size of the large value in a record; None if it has none."""
-    found = _PLACEHOLDER.search(text) if text[:1] == " " else None
-    return None if found is None else (found[1], int(found[2]))
+    match = _PLACEHOLDER.search(text) if text[:1] == " " else None
+    return None if match is None else (match[1], int(match[2]))
 
 
 def is_placeholder(text: str) -> bool:
-    """Return whether a record is only a placeholder."""
+    """Return whether a record consists of a placeholder alone, as opposed to having one as its last field."""
     return text.startswith(_PLACEHOLDER_PREFIX)
 
 
 def with_last_field(head: str, value: str) -> str:
-    """Complete a JSON object with a last field whose value may be large. `head` ends where the value begins."""
+    """Complete a record by appending the value of its last field and the closing brace.
+
+    If the value is a placeholder, the record gets the leading space too, and keeps the loaded value.
+
+    Args:
+        head: the JSON up to where the value begins, such as ``{"message":7,"value":``.
+        value: the value's JSON, or its placeholder.
+    """
     text = f"{head}{value}}}"
     if value[:1] != " ":
         return text
@@ -98,7 +118,7 @@ def with_last_field(head: str, value: str) -> str:
 
 
 def has_head(text: str, head: str) -> bool:
-    """Return whether a record that `with_last_field` built begins with `head`."""
+    """Return whether a record that `with_last_field` built begins with `head`, after any leading space."""
     return text.startswith(head, 1 if has_large_value(text) else 0)
 
 
@@ -108,12 +128,22 @@ def placeholder_in(text: str) -> str:
 
 
 def value_in(text: str, name: str) -> str | bytes:
-    """Return the JSON and annex of the value in a record of `with_last_field`. A large value must be loaded."""
+    """Return the JSON of the value in a record that `with_last_field` built, with its type metadata.
+
+    A large value must already be loaded.
+
+    Args:
+        name: the key of the record's last field.
+    """
+    # Decoding drops the type metadata, which stands just before the record's closing brace.
     return text.data if isinstance(text, Large) else encode(decode(text)[name]) + annex_of(text[:-1])
 
 
 def expanded(text: str) -> str | bytes:
-    """Return a record's JSON with its large value in place of the placeholder. That value must be loaded."""
+    """Return a record's JSON with its large value in place of the placeholder.
+
+    A record without a loaded value is returned unchanged.
+    """
     if not isinstance(text, Large):
         return text
     if is_placeholder(text):

@@ -1,15 +1,16 @@
-"""The `notes` field of an HTTP body: the annexes of its values, in a form that survives a rewrite of the JSON.
+"""Sends type metadata in the ``notes`` field of an HTTP body, so that it survives a rewrite of the JSON.
 
-A gateway that parses a body and writes it again drops whitespace, and may sort keys. So the field has an entry for
-each value with an annex, under the JSON Pointer of that value:
+Type metadata is whitespace after a value's JSON, and encodes *notes* such as "this list was a tuple". A gateway that
+parses a body and writes it again drops whitespace, and may sort keys. So the field has an entry for each value with
+metadata, under the JSON Pointer of that value:
 
-    {"input": {"outcome": {"cents": 5}}, "notes": {"/input": "ANNEX.ORDER"}}
+    {"input": {"outcome": {"cents": 5}}, "notes": {"/input": "METADATA.ORDER"}}
 
-ANNEX is the packed annex. ORDER follows only if a note goes by position. For each object in the value, outermost first,
-it has the rank of each key among the sorted keys, as deflated 32-bit numbers. Both parts are base64.
+METADATA is the deflated notes. ORDER follows only if a note depends on the order of keys. For each object in the value,
+outermost first, it has the rank of each key among the sorted keys, as deflated 32-bit numbers. Both parts are base64.
 
-An entry is made from the text that is sent, so it says nothing that the body does not. Its reader turns it back into
-an annex, so it can do nothing that whitespace cannot.
+An entry is made from the text that is sent, so it reveals nothing that the body does not. The receiver turns it back
+into whitespace, so a sender can do nothing with an entry that it could not do without one.
 """
 
 from __future__ import annotations
@@ -31,16 +32,20 @@ from osprotocol._values.serialization.restoration import may_depend_on_key_order
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
 NOTES: Final = "notes"
-"""The name of the field, and of the feature by which a server announces it."""
+"""The name of the field, and of the feature by which a server announces that it supports the field."""
 _VALUE_FIELDS: Final = ("input", "value", "payload", "answer", "result", "state")
 """The fields of a body that hold a user's value."""
 LIST_FIELD: Final = "inputs"
-"""The field that holds a list of them."""
+"""The field of a body that holds a list of user values."""
 _WHAT: Final = "the notes field"
+"""How errors name the field."""
 
 
 def annexed_values(body: bytes) -> dict[str, str]:
-    """By pointer, the texts of the values in a valid JSON object that have an annex."""
+    """Return the text of each user value in a body that is followed by type metadata, by JSON Pointer.
+
+    The body must be a valid JSON object.
+    """
     if not contains_annex(body):
         return {}
     parts = split_json(body.decode())
@@ -51,54 +56,70 @@ def annexed_values(body: bytes) -> dict[str, str]:
 
 
 def with_notes(body: bytes, text_by_pointer: Mapping[str, str | bytes]) -> bytes:
-    """A JSON object with the `notes` for these values of it. It is unchanged if none of them has an annex."""
+    """Return a body with a ``notes`` field appended, or unchanged if none of its values has type metadata.
+
+    Args:
+        body: a JSON object with at least one field.
+        text_by_pointer: the text of each user value in the body, including its metadata.
+    """
     entries = {}
     for pointer, text in text_by_pointer.items():
         if annex_of(text):
-            with suppress(ValueError):  # a damaged annex must not make its run unreadable
+            with suppress(ValueError):  # damaged metadata must not make its run unreadable
                 entries[pointer] = _entry_for(text)
     if not entries:
         return body
-    fields, _, whitespace = body.rpartition(b"}")
-    return b'%b,"notes":%b}%b' % (fields, to_json(entries), whitespace)
+    head, _, whitespace = body.rpartition(b"}")
+    return b'%b,"notes":%b}%b' % (head, to_json(entries), whitespace)
 
 
 def without_notes(body: bytes) -> bytes:
-    """A valid JSON object that has `notes`, as it would be written without them."""
+    """Return a body as it would have been written without its ``notes`` field. All other bytes stay the same.
+
+    The server uses this to compare requests with the same ``Idempotency-Key``. The body must be a valid JSON object
+    that has the field.
+    """
     text = body.decode()
     spans = spans_in(text)
-    keys = spans[::2]
-    position = [json.loads(text[key]) for key in keys].index(NOTES)
-    start = keys[position].start
-    if position + 1 < len(keys):
-        return (text[:start] + text[keys[position + 1].start :]).encode()
+    key_spans = spans[::2]
+    position = [json.loads(text[key]) for key in key_spans].index(NOTES)
+    start = key_spans[position].start
+    if position + 1 < len(key_spans):
+        return (text[:start] + text[key_spans[position + 1].start :]).encode()
+    # The field is the last, so the comma before it is removed too.
     if position > 0:
         start = text.rindex(",", 0, start)
     return (text[:start] + text[spans[-1].stop :]).encode()
 
 
 def without_named_notes(fields: Mapping[str, Any]) -> Mapping[str, Any]:
-    """A parsed response with only the notes of its values. An entry under a name, not a pointer, is no annex."""
+    """Return a parsed response without the entries in ``notes`` whose key is a name instead of a JSON Pointer.
+
+    Such entries are not type metadata, and `annexes_in` would reject them.
+    """
     if not fields.get(NOTES):
         return fields
     return {**fields, NOTES: {key: entry for key, entry in fields[NOTES].items() if key.startswith("/")}}
 
 
 def annexes_in(body: bytes, fields: Mapping[str, Any]) -> dict[str, str]:
-    """By pointer, the annexes of a body's values: from its `notes`, or from its whitespace if it has none.
+    """Return the type metadata of a body's values by JSON Pointer.
+
+    The metadata comes from the ``notes`` field, or from the whitespace after each value if that field is absent or
+    empty.
 
     Args:
         body: a valid JSON object.
-        fields: the same, parsed. The keys in its values are put back in the order for which the notes were made.
+        fields: the parsed body. The dicts in its values are changed in place, to restore the sender's order of keys.
 
     Raises:
         InvalidValueError: an entry is damaged, or does not fit the body.
-        LimitExceededError: the annexes are longer than a body could hold as whitespace.
+        LimitExceededError: the metadata is longer than a body could hold as whitespace.
     """
     entries = fields.get(NOTES)
     if not entries:
         return {pointer: annex_of(text) for pointer, text in annexed_values(body).items()}
-    # A character of base64 stands for six of whitespace.
+    # A base64 character holds six bits, and each bit becomes a character of whitespace.
     size = 6 * sum(len(entry.partition(".")[0]) for entry in entries.values())
     if size > limits.VALUE_BYTES:
         raise LimitExceededError(_WHAT, size, "VALUE_BYTES", limits.VALUE_BYTES)
@@ -117,7 +138,7 @@ def annexes_in(body: bytes, fields: Mapping[str, Any]) -> dict[str, str]:
 
 
 class _OtherKeysError(Exception):
-    """The objects in a value do not have as many keys as its entry says."""
+    """The objects in a value do not have as many keys as the value's entry says."""
 
 
 def _invalid(pointer: str, message: str) -> InvalidValueError:
@@ -125,13 +146,15 @@ def _invalid(pointer: str, message: str) -> InvalidValueError:
 
 
 def _values_in(fields: Mapping[str, Any]) -> dict[str, Any]:
-    found = {f"/{name}": fields[name] for name in _VALUE_FIELDS if name in fields}
+    """Return the user values among a body's fields, by JSON Pointer."""
+    value_by_pointer = {f"/{name}": fields[name] for name in _VALUE_FIELDS if name in fields}
     if isinstance(fields.get(LIST_FIELD), list | tuple):
-        found |= {f"/{LIST_FIELD}/{position}": item for position, item in enumerate(fields[LIST_FIELD])}
-    return found
+        value_by_pointer |= {f"/{LIST_FIELD}/{position}": item for position, item in enumerate(fields[LIST_FIELD])}
+    return value_by_pointer
 
 
 def _entry_for(text: str | bytes) -> str:
+    """Build the entry, ``METADATA`` or ``METADATA.ORDER``, for the text of a value that has type metadata."""
     annex = annex_of(text)
     parts = [pack(annex)]
     if may_depend_on_key_order(notes_in(annex)):
@@ -140,6 +163,7 @@ def _entry_for(text: str | bytes) -> str:
 
 
 def _apply_entry(entry: str, value: Any) -> str:
+    """Return the type metadata in an entry, and restore the order of the keys in `value` if the entry has one."""
     packed, _, order = entry.partition(".")
     annex = unpack(b64decode(packed, validate=True))
     if not notes_in(annex):
@@ -150,6 +174,7 @@ def _apply_entry(entry: str, value: Any) -> str:
 
 
 def _key_order_of(value: Any) -> bytes:
+    """Encode the order of the keys in JSON data. For example, ``{"b": 1, "a": 2}`` has the ranks 1, 0."""
     ranks: list[int] = []
     for fields in _objects_in(value):
         rank_by_key = {key: rank for rank, key in enumerate(sorted(fields))}
@@ -158,29 +183,32 @@ def _key_order_of(value: Any) -> bytes:
 
 
 def _restore_key_order(value: Any, order: bytes) -> None:
-    numbers = struct.Struct(f">{sum(map(len, _objects_in(value)))}I")
-    data = zlib.decompressobj().decompress(order, numbers.size + 1)  # the value bounds what is inflated
-    if len(data) != numbers.size:
+    """Reorder the keys of the objects in JSON data in place, to the order that `_key_order_of` encoded."""
+    rank_format = struct.Struct(f">{sum(map(len, _objects_in(value)))}I")
+    # The order is untrusted, so inflate only one byte more than the value's keys need.
+    inflated = zlib.decompressobj().decompress(order, rank_format.size + 1)
+    if len(inflated) != rank_format.size:
         raise _OtherKeysError
-    remaining = iter(numbers.unpack(data))
+    remaining = iter(rank_format.unpack(inflated))
     for fields in _objects_in(value):
         keys = sorted(fields)
         ranks = list(islice(remaining, len(keys)))
         if sorted(ranks) != list(range(len(keys))):
             raise _OtherKeysError
         for rank in ranks:
+            # Inserting a key again moves it to the end.
             fields[keys[rank]] = fields.pop(keys[rank])
 
 
 def _objects_in(value: Any) -> Iterator[dict[str, Any]]:
-    """The objects in JSON data, level by level. The caller may reorder each before its parts are visited."""
+    """Yield the objects in JSON data, level by level. The caller may reorder each before its parts are visited."""
     level = [value]
     while level:
-        below: list[Any] = []
+        next_level: list[Any] = []
         for part in level:
             if type(part) is dict:
                 yield part
-                below += part.values()
+                next_level += part.values()
             elif type(part) is list:
-                below += part
-        level = below
+                next_level += part
+        level = next_level

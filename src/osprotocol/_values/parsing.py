@@ -1,4 +1,8 @@
-"""Reads JSON text that comes from outside."""
+"""Parses untrusted JSON text, such as an HTTP body, more strictly than ordinary parsers do.
+
+It rejects what could not be stored, and what different readers could understand differently. A *problem* is a pair of a
+path and a message, such as ``("$.amount", "appears twice")``.
+"""
 
 from __future__ import annotations
 
@@ -13,71 +17,86 @@ from osprotocol._values.problems import find_problem, path_to
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
 
-def parse(data: bytes | str, what: str, *, limit: int = limits.VALUE_BYTES, name: str = "VALUE_BYTES") -> Any:
-    """JSON text from outside, strictly: no NaN, no key twice, bounded in size and depth.
+def parse(
+    data: bytes | str, value_name: str, *, limit: int = limits.VALUE_BYTES, limit_name: str = "VALUE_BYTES"
+) -> Any:
+    """Parse untrusted JSON text, and return its data.
+
+    Args:
+        value_name: how errors name the value, for example "body".
+        limit: the maximum size in bytes.
+        limit_name: how errors name that limit.
 
     Raises:
-        InvalidValueError: it is not JSON.
-        LimitExceededError: it is larger than `limit`, whose name is `name`.
+        InvalidValueError: the text is not JSON, has NaN, an infinity or a duplicate key, or is nested too deeply.
+        LimitExceededError: the text is larger than `limit`.
     """
     size = len(data) if isinstance(data, bytes) else len(data.encode("utf-8", "surrogatepass"))
     if size > limit:
-        raise LimitExceededError(what, size, name, limit)
+        raise LimitExceededError(value_name, size, limit_name, limit)
     try:
         value = from_json(data, allow_inf_nan=False)
-    except (ValueError, TypeError) as error:  # a lone surrogate in a `str` is told as a wrong type
-        raise InvalidValueError(what, (("$", f"is not JSON: {error}"),)) from None
+    except (ValueError, TypeError) as error:  # pydantic raises TypeError for a lone surrogate in a `str`
+        raise InvalidValueError(value_name, (("$", f"is not JSON: {error}"),)) from None
     problem = (None if _is_shallow_and_finite(value) else find_problem(value)) or _find_repeated(data)
     if problem is not None:
-        raise InvalidValueError(what, (problem,))
+        raise InvalidValueError(value_name, (problem,))
     return value
 
 
 def _is_shallow_and_finite(value: Any) -> bool:
-    """Parsed JSON can have no other problem. This builds no paths, and is several times as fast as `find_problem`."""
+    """Return whether parsed JSON is within ``JSON_DEPTH`` and has only finite numbers.
+
+    `find_problem` can find nothing else in parsed JSON. This check builds no paths, and is several times as fast.
+    """
     level = [value]
     for _ in range(limits.JSON_DEPTH):
-        below: list[Any] = []
-        for one in level:
-            kind = type(one)
-            if kind is dict:
-                below += one.values()
-            elif kind is list:
-                below += one
-            elif kind is float and not math.isfinite(one):
+        next_level: list[Any] = []
+        for part in level:
+            cls = type(part)
+            if cls is dict:
+                next_level += part.values()
+            elif cls is list:
+                next_level += part
+            elif cls is float and not math.isfinite(part):
                 return False
-        if not below:
+        if not next_level:
             return True
-        level = below
+        level = next_level
     return False
 
 
 class _Pairs(list[tuple[str, Any]]):
-    """An object as it is written."""
+    """A JSON object as a list of (key, value) pairs, which preserves duplicate keys."""
 
 
 def _find_repeated(data: bytes | str) -> tuple[str, str] | None:
-    """The first object of valid JSON that has a key twice, as (path, message): readers differ in which one counts."""
-    repeated = False
+    """Return the problem for the first duplicate key in valid JSON text, or None if there is none.
 
-    def look(pairs: list[tuple[str, Any]]) -> _Pairs:
-        nonlocal repeated
-        repeated = repeated or len({key for key, _ in pairs}) < len(pairs)
+    Duplicates are rejected because parsers differ in which of the values they use.
+    """
+    has_duplicate = False
+
+    def check_object(pairs: list[tuple[str, Any]]) -> _Pairs:
+        nonlocal has_duplicate
+        has_duplicate = has_duplicate or len({key for key, _ in pairs}) < len(pairs)
         return _Pairs(pairs)
 
-    written = json.loads(data, object_pairs_hook=look, parse_int=len, parse_float=len)
-    return _path_to_repeated(written, "$") if repeated else None
+    # Only the keys matter. `len` avoids converting numbers, which can be slow or fail for long ones.
+    parsed = json.loads(data, object_pairs_hook=check_object, parse_int=len, parse_float=len)
+    return _path_to_repeated(parsed, "$") if has_duplicate else None
 
 
 def _path_to_repeated(value: Any, path: str) -> tuple[str, str] | None:
-    known: set[str | int] = set()
+    """Return the problem for the first duplicate key in data whose objects are `_Pairs`, or None."""
+    seen_keys: set[str | int] = set()
     children = value if isinstance(value, _Pairs) else enumerate(value) if isinstance(value, list) else ()
     for name, child in children:
-        inner = path_to(path, name)
-        if name in known:
-            return inner, "appears twice"
-        known.add(name)
-        found = _path_to_repeated(child, inner)
-        if found is not None:
-            return found
+        child_path = path_to(path, name)
+        if name in seen_keys:
+            return child_path, "appears twice"
+        seen_keys.add(name)
+        problem = _path_to_repeated(child, child_path)
+        if problem is not None:
+            return problem
     return None

@@ -1,4 +1,9 @@
-"""What is wrong with a value, and where in it."""
+"""Describes what is wrong with an invalid value, and where in the value.
+
+A *problem* is a pair of a path and a message, such as ``("$.items[2].price", "is not a JSON number")``.
+`InvalidValueError` carries a tuple of problems. They come from pydantic's errors, or from `find_problem` for values
+that JSON cannot represent. A large value can have thousands of problems, so long lists are shortened.
+"""
 
 from __future__ import annotations
 
@@ -19,19 +24,19 @@ Problems = tuple[tuple[str, str], ...]
 MAX_LISTED = 100
 """Up to this many problems are all listed."""
 _FIRST_LISTED = 10
-"""Of more, this many are listed, followed by their count."""
+"""If there are more than `MAX_LISTED` problems, only this many are listed, followed by the total count."""
 
 NOT_A_NUMBER = "is not a JSON number"
 TOO_DEEP = f"is nested deeper than JSON_DEPTH = {limits.JSON_DEPTH}"
 
 
 def is_beyond_json(message: str) -> bool:
-    """Whether a problem is one for which the same value would also be rejected as JSON text."""
+    """Return whether a problem's message is about NaN, infinity or depth, for which JSON text is rejected too."""
     return message.endswith((NOT_A_NUMBER, TOO_DEEP))
 
 
 def problems_of(error: ValidationError) -> Problems:
-    """Return pydantic's errors as (path, message) pairs, `shortened`."""
+    """Return pydantic's errors as problems. Of more than `MAX_LISTED`, return only the first few and a count."""
     count = error.error_count()
     if count <= MAX_LISTED:
         return tuple((path_of(item["loc"]), item["msg"]) for item in error.errors(include_url=False))
@@ -39,7 +44,7 @@ def problems_of(error: ValidationError) -> Problems:
 
 
 def first_problems(error: ValidationError, count: int) -> Problems:
-    """Return the first of pydantic's many errors, followed by a count."""
+    """Return the first few of pydantic's errors as problems, followed by a problem that states the total `count`."""
     # Pydantic returns only all errors at once, and writes them as JSON much faster than it builds their objects.
     items = _items_in(error.json(include_url=False, include_context=False, include_input=False))
     first = [(path_of(item["loc"]), item["msg"]) for item in islice(items, _FIRST_LISTED)]
@@ -47,7 +52,7 @@ def first_problems(error: ValidationError, count: int) -> Problems:
 
 
 def _items_in(array: str) -> Iterator[Any]:
-    """Parse the items of a JSON array one by one. It has at least one, and no whitespace between them."""
+    """Lazily parse the items of a JSON array, which must not be empty or have whitespace between its items."""
     decoder = json.JSONDecoder()
     position = 0
     while array[position] != "]":
@@ -56,7 +61,12 @@ def _items_in(array: str) -> Iterator[Any]:
 
 
 def shortened(problems: Sequence[tuple[str, str]], *, is_complete: bool = True) -> Problems:
-    """Return all problems, or the first ones and a count if there are many or the search has stopped early."""
+    """Return all problems, or the first few and a count if there are more than `MAX_LISTED`.
+
+    Args:
+        is_complete: False if the search for problems stopped early. The list is then always shortened, and its count
+            says "or more".
+    """
     if is_complete and len(problems) <= MAX_LISTED:
         return tuple(problems)
     return (*problems[:_FIRST_LISTED], _wording.problem_count(len(problems), is_exact=is_complete))
@@ -68,31 +78,36 @@ def is_shortened(problems: Problems) -> bool:
 
 
 def has_only_unknown_fields(error: InvalidValueError) -> bool:
-    """Return whether `unknown_fields` are all that is wrong, including the problems that the error leaves out."""
+    """Return whether every problem of an error is an undeclared field, including those that the error does not list."""
     cause = error.__context__
     return isinstance(cause, ValidationError) and len(unknown_fields(error)) == cause.error_count()
 
 
 def unknown_fields(error: InvalidValueError) -> set[str]:
-    """The paths of the fields that a `Codec` has rejected because their type does not declare them."""
-    cause = error.__context__  # `raise ... from None` only hides it
+    """Return the paths of the fields that a `Codec` rejected because their type does not declare them."""
+    cause = error.__context__  # `raise ... from None` hides the context, but keeps it
     if not isinstance(cause, ValidationError):
         return set()
     return {path_of(item["loc"]) for item in cause.errors() if item["type"] == "extra_forbidden"}
 
 
 def path_of(location: Sequence[int | str]) -> str:
-    """``$.items[2].price`` for ("items", 2, "price")."""
+    """Format pydantic's location of an error as a path: ``("items", 2, "price")`` becomes ``$.items[2].price``."""
     return "$" + "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in location)
 
 
 def path_to(path: str, key: object) -> str:
-    """The path of a part, from that of what holds it."""
+    """Return the path of an item or field, given the path of its container and its index or key."""
     return f"{path}[{key}]" if isinstance(key, int) else f"{path}.{key}"
 
 
-def find_problem(value: Any, path: str = "$", depth: int = 0, *, any_bytes: bool = False) -> tuple[str, str] | None:
-    """The first part of a value that JSON cannot carry, as (path, message). Encoded, it carries `any_bytes`."""
+def find_problem(value: Any, path: str = "$", depth: int = 0, *, allows_binary: bool = False) -> tuple[str, str] | None:
+    """Return the problem of the first part of a Python value that cannot be stored as JSON, or None.
+
+    Args:
+        allows_binary: whether the enclosing model encodes bytes, for example as base64, so that they need not be UTF-8.
+    """
+    # An empty list or dict adds a level of nesting, but has no child at which the first test would notice that.
     if depth > limits.JSON_DEPTH or (depth == limits.JSON_DEPTH and isinstance(value, list | dict) and not value):
         return path, TOO_DEEP
     if isinstance(value, float) and not math.isfinite(value):
@@ -103,15 +118,15 @@ def find_problem(value: Any, path: str = "$", depth: int = 0, *, any_bytes: bool
         return path, "has a key with a lone surrogate, which is not valid text"
     if isinstance(value, SecretStr | SecretBytes):
         return path, "is a secret, and secrets are not stored; pass a reference instead"
-    if isinstance(value, bytes) and not any_bytes and not is_utf8(value):
+    if isinstance(value, bytes) and not allows_binary and not is_utf8(value):
         advice = "set ser_json_bytes and val_json_bytes to 'base64' in the model_config of its model, or pass base64"
         return path, f"contains bytes that are not text; {advice}"
     if isinstance(value, BaseModel):
-        any_bytes = value.model_config.get("ser_json_bytes", "utf8") != "utf8"
+        allows_binary = value.model_config.get("ser_json_bytes", "utf8") != "utf8"
     for name, child in parts_of(value):
-        found = find_problem(child, path_to(path, name), depth + 1, any_bytes=any_bytes)
-        if found is not None:
-            return found
+        problem = find_problem(child, path_to(path, name), depth + 1, allows_binary=allows_binary)
+        if problem is not None:
+            return problem
     return None
 
 
@@ -126,7 +141,7 @@ def _has_surrogate(text: str) -> bool:
 
 
 def is_utf8(data: bytes) -> bool:
-    """Whether bytes are text."""
+    """Return whether bytes are valid UTF-8."""
     try:
         data.decode()
     except UnicodeDecodeError:

@@ -1,12 +1,17 @@
-"""Redact secrets in what people see: known token formats for everyone, and values with secret names for viewers.
+"""Redacts secrets in the texts and values that people see.
+
+A secret is recognized by its format (a *token*, such as an API key), by its name (such as ``password``), or because its
+JSON Schema declares it with ``format: password`` or ``writeOnly``. Readers of a stored value may not know its type, so
+the value carries a *secrets schema* in its type metadata: a small JSON Schema that says where the declared secrets are.
+The *branches* of a part of a value are all the subschemas that may describe it; see `schemas/reader.py`.
 
 Who sees what:
 
 * `redact_text` and ``redact(value, fully=False)`` hide token formats. They apply to everyone, in log lines, the views
-  of steps and events, error texts and the audit log.
-* ``redact(value, fully=True)`` also hides values whose name or schema marks them as secret. It applies to those for
-  whom `sees_redacted` holds, and also covers inputs, results, payloads, answers and logs.
-* An approval's payload is shown unredacted to anyone who may vote on it, and a result to anyone above a viewer.
+of steps and events, error texts and the audit log. * ``redact(value, fully=True)`` also hides values whose name or
+schema marks them as secret. It applies to users who have only the viewer role (`sees_redacted`), and also covers
+inputs, results, payloads, answers and logs. * An approval's payload is shown unredacted to anyone who may vote on it,
+and a result to anyone above a viewer.
 """
 
 from __future__ import annotations
@@ -23,8 +28,9 @@ from osprotocol._values.schemas.reader import Schema, child_branches, schemas_at
 
 MASK = "[redacted]"
 SECRETS = "secrets"
-"""The mark: the note in the annex of a value that says where its declared secrets are, as a JSON Schema."""
+"""The key under which a value's type metadata holds its secrets schema."""
 ALL_SECRET: Schema = {"writeOnly": True}
+"""The secrets schema of a value that is secret as a whole."""
 
 # Texts are untrusted and can be long. A repeating pattern can start at only one position in a word, so a search
 # takes linear time.
@@ -46,8 +52,12 @@ _TOKEN_HINTS = (
     "osp_", "sk-", "k_live_", "k_test_", "ghp_", "gho_", "ghu_", "ghs_", "ghr_", "github_", "glpat-", "AKIA", "ASIA",
     "AIza", "xox", "eyJ", "-----", "://", "code=",
 )  # fmt: skip
-"""Every token format contains one of these or "bearer ". Most texts have none and skip the regular expression."""
+"""Every match of `_TOKEN` contains one of these or "bearer ". Most texts have none, and skip the regular expression.
+
+A new token format must be added here and to `_PARTIAL_TOKEN` too.
+"""
 _WORDS = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|[0-9]+")
+"""Matches each word of a name in camelCase, snake_case or kebab-case."""
 _SECRET_WORDS = frozenset(
     ("password", "passwd", "passphrase", "pwd", "secret", "secrets", "authorization", "apikey", "credential",
      "credentials", "cookie")
@@ -57,10 +67,13 @@ _SECRET_LABEL = (
     r"(?i)(?<![a-z0-9_-])((?:[a-z0-9]*[_-])*(?:password|passwd|passphrase|pwd|secret|token|api[_-]?key|authorization)"
     r"[\"']?\s*[=:]\s*)"
 )
+"""A pattern whose one group is a label that announces a secret in text, such as ``db_password=`` or ``token": ``."""
 _LABELLED_SECRET = re.compile(_SECRET_LABEL + r"(?:(?:bearer|basic)\s+)?(\"[^\"]*\"|'[^']*'|[^\s,;&\"']+)")
+"""Matches a label (group 1) and the secret after it, which may be quoted."""
 _LABEL_HINTS = ("passw", "passphrase", "pwd", "secret", "token", "api", "authorization")
-"""Every text that names a secret contains one of these; searching for them takes a tenth of the time."""
+"""Every match of `_SECRET_LABEL` contains one of these. Searching for them takes a tenth of the pattern's time."""
 _MAX_DEPTH = 200
+"""Anything that is nested deeper is masked without being inspected."""
 
 
 def has_token(text: str) -> bool:
@@ -72,16 +85,16 @@ def redact_text(text: str, *, fully: bool = False) -> str:
     """Redact tokens in a text; with `fully`, also the values after ``password=`` and the like."""
     if _may_have_token(text):
         text = _TOKEN.sub(MASK, text)
-    return _LABELLED_SECRET.sub(lambda found: found[1] + MASK, text) if fully and _may_name_secret(text) else text
+    return _LABELLED_SECRET.sub(lambda match: match[1] + MASK, text) if fully and _may_name_secret(text) else text
 
 
 def _may_name_secret(text: str) -> bool:
     folded = text.casefold()  # match as the pattern does: some letters have more than two case forms
-    return any(name in folded for name in _LABEL_HINTS)
+    return any(hint in folded for hint in _LABEL_HINTS)
 
 
 def _may_have_token(text: str) -> bool:
-    return any(part in text for part in _TOKEN_HINTS) or "bearer " in text.lower()
+    return any(hint in text for hint in _TOKEN_HINTS) or "bearer " in text.lower()
 
 
 def redact(value: Any, *, fully: bool, schema: Mapping[str, Any] | None = None) -> Any:
@@ -95,51 +108,81 @@ def redact(value: Any, *, fully: bool, schema: Mapping[str, Any] | None = None) 
     return _redact(value, fully, schemas_at(schema) if fully and schema else [], schema or {}, 0)
 
 
-def with_mark(text: str, mark: Schema | None) -> str:
-    """Return the JSON of a value with this mark in its annex."""
-    return text.rstrip() + annex_for(notes_in(text) | {SECRETS: mark}) if mark else text
+def with_mark(text: str, secrets_schema: Schema | None) -> str:
+    """Return a value's JSON with a secrets schema added to its type metadata. An empty schema changes nothing."""
+    return text.rstrip() + annex_for(notes_in(text) | {SECRETS: secrets_schema}) if secrets_schema else text
 
 
 def mark_of(text: str | bytes | None) -> Schema | None:
-    """Return the mark of a stored value. If it is damaged, all of the value is secret."""
+    """Return the secrets schema of a stored value, or None if it has none.
+
+    If the type metadata is damaged, the whole value counts as secret.
+    """
     try:
-        mark = notes_in(text or "").get(SECRETS)
+        secrets_schema = notes_in(text or "").get(SECRETS)
     except ValueError:
         return ALL_SECRET
-    return mark if isinstance(mark, dict | None) else ALL_SECRET
+    return secrets_schema if isinstance(secrets_schema, dict | None) else ALL_SECRET
 
 
 def with_marks(schema: dict[str, Any] | None, *texts: str | None) -> dict[str, Any] | None:
-    """Return a schema that also has the secrets which any of these stored values marks."""
-    own = schema or {}
-    marks = {repr(one): one for mark in map(mark_of, texts) if mark for one in schemas_at(mark) if [*one] != ["allOf"]}
-    return own | {"allOf": [*own.get("allOf", ()), *marks.values()]} if marks else schema
+    """Return a schema that declares the secrets of `schema` and those in the secrets schema of each stored value.
+
+    If none of the values has a secrets schema, `schema` itself is returned, which may be None.
+    """
+    base = schema or {}
+    # Drop duplicates, and the bare "allOf" wrappers of earlier calls, so that repeated merging does not grow the
+    # schema.
+    branch_by_repr = {
+        repr(branch): branch
+        for secrets_schema in map(mark_of, texts)
+        if secrets_schema
+        for branch in schemas_at(secrets_schema)
+        if [*branch] != ["allOf"]
+    }
+    return base | {"allOf": [*base.get("allOf", ()), *branch_by_repr.values()]} if branch_by_repr else schema
 
 
 def hide(value: Any, schema: Schema | None, branches: list[Schema] | None = None) -> Any:
-    """Return a JSON value without what a schema or mark declares as secret. Unlike `redact`, it hides nothing else."""
+    """Return a JSON value with the parts masked that a schema declares as secret.
+
+    Unlike `redact`, this ignores token formats and names.
+
+    Args:
+        schema: the JSON Schema or secrets schema of the whole value.
+        branches: for the recursion, the subschemas that describe `value`. None stands for the root, and an empty list
+            for a part that the schema does not describe.
+    """
     if not schema or value is None or branches == []:
         return value
     if is_declared_secret(branches := branches or schemas_at(schema)):
         return MASK
     if isinstance(value, dict):
-        return {key: hide(one, schema, child_branches(branches, key, schema)) for key, one in value.items()}
+        return {key: hide(child, schema, child_branches(branches, key, schema)) for key, child in value.items()}
     if isinstance(value, list):
-        return [hide(one, schema, child_branches(branches, at, schema)) for at, one in enumerate(value)]
+        return [hide(child, schema, child_branches(branches, index, schema)) for index, child in enumerate(value)]
     return value
 
 
 def redact_json(data: bytes, *, fully: bool, schema: Mapping[str, Any] | None = None) -> bytes:
-    """Like `redact`, for JSON text, which may have a mark; return the same bytes if there are no secrets."""
+    """Redact JSON text as `redact` does, and return the same bytes if there is nothing to redact.
+
+    With `fully`, the secrets schema in the text's type metadata applies too. A redacted text loses its metadata.
+    """
     if not fully and _TOKEN.search(data.decode("utf-8", "replace")) is None:
         return data
     value = from_json(data)
-    clean = redact(hide(value, mark_of(data)) if fully else value, fully=fully, schema=schema)
-    return data if clean is value else to_json(clean)
+    redacted = redact(hide(value, mark_of(data)) if fully else value, fully=fully, schema=schema)
+    return data if redacted is value else to_json(redacted)
 
 
 def secrecy_of_name(name: str) -> str | None:
-    """Return which values a field's name marks as secret: ``all``, ``text`` (numbers are counts), or None."""
+    """Return which values of a field are secret, judging by the words in the field's name.
+
+    The result is ``"all"`` for a name such as ``apiKey``, and None for an ordinary name. It is ``"text"`` for a name
+    with the word "token", where numbers are not secret because they are probably counts. A wrong guess masks a harmless
+    value, or leaves a secret visible unless its format or schema reveals it.
+    """
     words = [word.lower() for word in _WORDS.findall(name)]
     if any(word in _SECRET_WORDS for word in words) or any(pair in _SECRET_WORD_PAIRS for pair in pairwise(words)):
         return "all"
@@ -147,6 +190,12 @@ def secrecy_of_name(name: str) -> str | None:
 
 
 def _redact(value: Any, fully: bool, branches: list[Schema], root: Schema, depth: int) -> Any:
+    """Redact one part of a value, and return the same object if nothing in it is secret.
+
+    Args:
+        branches: the subschemas that describe this part; empty if no schema applies.
+        root: the schema of the whole value, in which references are resolved.
+    """
     if depth > _MAX_DEPTH or (branches and value is not None and is_declared_secret(branches)):
         return MASK
     if isinstance(value, str):
@@ -159,10 +208,11 @@ def _redact(value: Any, fully: bool, branches: list[Schema], root: Schema, depth
             else _redact(child, fully, branches and child_branches(branches, name, root), root, depth + 1)
             for name, child in value.items()
         }
-        same = len(redacted) == len(value) and all(
+        # A redacted key is missing from the new dict. The dict itself serves as a default that no child can be.
+        is_unchanged = len(redacted) == len(value) and all(
             redacted.get(name, redacted) is child for name, child in value.items()
         )
-        return value if same else redacted
+        return value if is_unchanged else redacted
     if isinstance(value, list | tuple):
         items = [
             _redact(child, fully, branches and child_branches(branches, index, root), root, depth + 1)
@@ -172,17 +222,17 @@ def _redact(value: Any, fully: bool, branches: list[Schema], root: Schema, depth
     return value
 
 
-def is_secret_field(name: object, child: Any) -> bool:
-    """Return whether a value is secret because of its name."""
-    kind = secrecy_of_name(str(name))
-    if kind is None or child is None or isinstance(child, bool):
+def is_secret_field(name: object, value: Any) -> bool:
+    """Return whether a field's value is secret because of the field's name. None and booleans never are."""
+    secrecy = secrecy_of_name(str(name))
+    if secrecy is None or value is None or isinstance(value, bool):
         return False
-    return kind == "all" or not isinstance(child, int | float)
+    return secrecy == "all" or not isinstance(value, int | float)
 
 
 def is_declared_secret(branches: list[Schema]) -> bool:
-    """Return whether a branch of a value's schema marks it as secret."""
-    return any(one.get("format") == "password" or one.get("writeOnly") is True for one in branches)
+    """Return whether any of the subschemas that describe a value declares it as secret."""
+    return any(branch.get("format") == "password" or branch.get("writeOnly") is True for branch in branches)
 
 
 _PARTIAL_TOKEN = re.compile(
@@ -197,6 +247,7 @@ _PARTIAL_TOKEN = re.compile(
 )
 """Matches the start of a possible `_TOKEN` at the end of a text."""
 _PARTIAL_QUOTED_SECRET = re.compile(_SECRET_LABEL + r"(?:\"[^\"]*|'[^']*)\Z")
+"""Matches a labelled secret at the end of a text, whose closing quote has not arrived yet."""
 _CONTEXT_CHARACTERS = 150
 """How many emitted characters are scanned again together with the next piece."""
 _MAX_SECRET_CHARACTERS = 8_192
@@ -204,10 +255,17 @@ _MAX_SECRET_CHARACTERS = 8_192
 
 
 class PieceRedactor:
-    """`redact_text` for streamed text: holds back what may be the start of a secret until that is known.
+    """Redacts streamed text, in which a secret may be split across pieces.
+
+    Text that may be the start of a secret is held back until a later piece shows whether it is one. Nothing flushes
+    that text when the stream ends.
 
     Args:
-        fully: as for `redact_text`.
+        fully: also redact the values after ``password=`` and the like.
+
+    Attributes:
+        _text: the end of the stream so far: some context that was already emitted, and then the text held back.
+        _shown: how many characters at the start of `_text` were already emitted or masked.
     """
 
     def __init__(self, *, fully: bool) -> None:
@@ -217,26 +275,30 @@ class PieceRedactor:
 
     def add(self, piece: str) -> str:
         """Add a piece and return the text that is now safe to show."""
-        text, at = self._text + piece, self._shown
-        has_token = _may_have_token(text)
-        secrets = [found.span() for found in _TOKEN.finditer(text)] if has_token else []
+        text, position = self._text + piece, self._shown
+        may_have_token = _may_have_token(text)
+        secret_spans = [match.span() for match in _TOKEN.finditer(text)] if may_have_token else []
         if self._fully:
-            secrets += [(found.end(1), found.end()) for found in _LABELLED_SECRET.finditer(text)]
-        unfinished = [start for start, end in secrets if end == len(text)]
-        is_secret = bool(unfinished)
-        for pattern in [_PARTIAL_TOKEN] * has_token + [_PARTIAL_QUOTED_SECRET] * self._fully:
+            secret_spans += [(match.end(1), match.end()) for match in _LABELLED_SECRET.finditer(text)]
+        # A secret that reaches the end of the text may continue in the next piece, so it is held back.
+        unfinished_starts = [start for start, end in secret_spans if end == len(text)]
+        ends_in_secret = bool(unfinished_starts)
+        # So is text that may become a secret. Multiplying by a bool includes a pattern only where it applies.
+        for pattern in [_PARTIAL_TOKEN] * may_have_token + [_PARTIAL_QUOTED_SECRET] * self._fully:
             partial = pattern.search(text)
             if partial is not None and len(text) - partial.start() <= _MAX_SECRET_CHARACTERS:
-                unfinished.append(partial.start())
-        until, shown = min(unfinished, default=len(text)), ""
-        for start, end in sorted(secrets):
-            if start < until and end > at:
-                shown += text[at : max(at, start)] + MASK
-                at = end
-        shown += text[at:until]
-        at = max(at, until)
-        begins = max(0, until - _CONTEXT_CHARACTERS)
-        self._text, self._shown = text[begins:], at - begins
-        if is_secret and len(self._text) > _MAX_SECRET_CHARACTERS:  # its two ends are enough to recognize it
+                unfinished_starts.append(partial.start())
+        safe_end, output = min(unfinished_starts, default=len(text)), ""
+        for start, end in sorted(secret_spans):
+            # Skip the secrets that are held back, and those that were already masked.
+            if start < safe_end and end > position:
+                output += text[position : max(position, start)] + MASK
+                position = end
+        output += text[position:safe_end]
+        position = max(position, safe_end)
+        context_start = max(0, safe_end - _CONTEXT_CHARACTERS)
+        self._text, self._shown = text[context_start:], position - context_start
+        # Bound the memory for a very long secret. Its two ends are enough to recognize it.
+        if ends_in_secret and len(self._text) > _MAX_SECRET_CHARACTERS:
             self._text = self._text[: 2 * _CONTEXT_CHARACTERS] + self._text[-_CONTEXT_CHARACTERS:]
-        return shown
+        return output

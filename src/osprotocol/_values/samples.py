@@ -1,4 +1,9 @@
-"""`Sample`: the beginning of a large JSON value, in which problems are cheap to find."""
+"""Finds the first problems of a large invalid value cheaply, by validating only its beginning.
+
+If one field is wrong in every row of a long list, a validator builds an error for each row, although only the first few
+are shown. A `Sample` has only the first rows, and so yields the same first errors at a fraction of the cost. A
+*problem* is a pair of a path and a message; see `problems.py`.
+"""
 
 from __future__ import annotations
 
@@ -13,14 +18,15 @@ from osprotocol._values.problems import MAX_LISTED, Problems, first_problems, pa
 SAMPLE_LENGTH: Final = 2 * MAX_LISTED
 """How many items of each long list or object are searched for problems first."""
 _MANY_PROBLEMS: Final = 10 * SAMPLE_LENGTH
+"""With at least this many errors, validating a sample is worth a try."""
 
 
 class Sample:
-    """A value with only the first `length` items of each list and object.
+    """A copy of JSON data with only the first `length` items of each list and object.
 
     Attributes:
-        value: the shortened copy. Its parts have the paths that they have in the original.
-        cut_paths: the paths of the lists and objects that have lost items.
+        value: the shortened copy. Its parts have the same paths as in the original.
+        cut_paths: the paths of the lists and objects that lost items.
     """
 
     def __init__(self, value: Any, length: int) -> None:
@@ -41,17 +47,21 @@ class Sample:
 def sampled_problems(
     error: ValidationError, get_value: Callable[[], Any], validate: Callable[[Any], object]
 ) -> Problems:
-    """As `problems_of`, but if a whole column is wrong, read the first problems from a sample of the value.
+    """Return pydantic's errors as `problems_of` does, but take the first problems from a sample if there are very many.
 
-    Pydantic returns only all errors at once, which costs more than validating plain values. `validate` has raised the
-    error, and must not run the user's code.
+    Pydantic returns only all errors at once, which costs more than validating a sample of plain values.
+
+    Args:
+        get_value: returns the invalid value. It is called only if a sample is needed.
+        validate: the function that raised `error`. It is called again, so it must not run user code.
     """
     if error.error_count() >= _MANY_PROBLEMS:
         try:
             validate(Sample(get_value(), SAMPLE_LENGTH).value)
-        except ValidationError as sampled:
-            if sampled.error_count() > MAX_LISTED:  # and not merely a few that the cuts have caused
-                return first_problems(sampled, error.error_count())
+        except ValidationError as sample_error:
+            # A few errors may have been caused by the truncation itself, so the sample is used only if it has many.
+            if sample_error.error_count() > MAX_LISTED:
+                return first_problems(sample_error, error.error_count())
         except RecursionError:
             pass  # the value contains itself, and so has no sample
     return problems_of(error)

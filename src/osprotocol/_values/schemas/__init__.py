@@ -1,1 +1,1 @@
-"""Reads JSON Schemas."""
+"""Reads JSON Schemas, for code that has the schema of a value but not its Python type."""

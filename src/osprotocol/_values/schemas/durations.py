@@ -1,4 +1,8 @@
-"""Rewrites the durations that people type in a JSON value, such as ``"2h"``, in ISO 8601, which pydantic reads."""
+"""Rewrites durations that people type, such as ``"2h"``, into ISO 8601, which pydantic reads as a `timedelta`.
+
+The value's JSON Schema says which strings are durations. The *branches* of a part of the value are all the subschemas
+that may describe it; see `reader.py`.
+"""
 
 from __future__ import annotations
 
@@ -16,14 +20,28 @@ _TIMEDELTA = SchemaValidator(core_schema.timedelta_schema())
 
 
 def with_iso_durations(value: Any, schema: Schema) -> Any:
-    """Return a value with the texts rewritten that its schema allows only as durations, and that pydantic rejects."""
+    """Return a JSON value with durations such as ``"2h"`` rewritten as ``"PT2H"``.
+
+    A string is rewritten only if the schema allows no other kind of string in its place, and pydantic would reject it
+    as it is.
+    """
+    # Most schemas have no duration, so the value need not be traversed.
     if b'"format":"duration"' not in to_json(schema):
         return value
     return _Rewriter(schemas_at(schema), schema).rewrite(value)
 
 
 class _Rewriter:
-    """Rewrites the parts of a value that have the same schemas, such as a column. It reads those only once."""
+    """Rewrites all the parts of a value that have the same branches, such as one field of every row in a list.
+
+    The branches are analyzed once for all those parts.
+
+    Attributes:
+        _is_described: whether any branch says something about the parts. If none does, they hold no durations.
+        _is_duration: whether every branch that accepts a string requires a duration.
+        _prefix_length: how many leading items have schemas of their own, as in a tuple. Later items share a rewriter.
+        _names: the keys that the branches name, including aliases. All other keys share a rewriter.
+    """
 
     def __init__(self, branches: list[Schema], root: Schema) -> None:
         self._branches = branches
@@ -33,7 +51,7 @@ class _Rewriter:
         self._is_duration = formats == {"duration"}
         self._prefix_length = max((len(branch.get("prefixItems", ())) for branch in branches), default=0)
         self._names = {
-            name for branch in branches for key in ("properties", OTHER_NAMES) for name in branch.get(key, ())
+            name for branch in branches for keyword in ("properties", OTHER_NAMES) for name in branch.get(keyword, ())
         }
         self._child_by_step: dict[int | str | None, _Rewriter] = {}
         self._iso = cache(_iso)
@@ -51,11 +69,11 @@ class _Rewriter:
             }
         return value
 
-    def _child(self, step: int | str | None) -> _Rewriter:
+    def _child(self, key: int | str | None) -> _Rewriter:
         """Return the rewriter of an item or a field. None stands for all fields that the schemas do not name."""
-        if step not in self._child_by_step:
-            self._child_by_step[step] = _Rewriter(child_branches(self._branches, step, self._root), self._root)
-        return self._child_by_step[step]
+        if key not in self._child_by_step:
+            self._child_by_step[key] = _Rewriter(child_branches(self._branches, key, self._root), self._root)
+        return self._child_by_step[key]
 
 
 def _iso(text: str) -> str:

@@ -1,4 +1,12 @@
-"""What a JSON Schema asks for, however it is spelled. References to other documents are never followed."""
+"""Answers questions about a JSON Schema, whichever of several equivalent forms the schema uses.
+
+Forms, the CLI and redaction need to know what a schema says about one part of a value, even behind a ``$ref`` or in a
+union. `unwrap` reduces a schema to the one type that it asks for. `schemas_at` returns a part's *branches*: every
+subschema that may describe it, with references followed and ``anyOf``, ``oneOf`` and ``allOf`` flattened.
+
+The argument `root` is the whole schema, in which references are resolved. References to other documents are never
+followed. The ``x-`` keywords are ours, and `serialization/json_schema.py` writes them.
+"""
 
 from __future__ import annotations
 
@@ -9,23 +17,29 @@ from urllib.parse import unquote
 from osprotocol._foundation import limits
 
 OTHER_NAMES = "x-otherNames"
-"""A key in an object's JSON Schema: maps alternative keys to the name of the property that they are read as."""
+"""The keyword that maps an object's alternative keys, such as aliases, to the properties that they are read as."""
 CONVERTED = "x-converted"
-"""Marks a part whose type also accepts input that its schema does not describe, as a ``before`` validator does."""
+"""The keyword for a type that also accepts input which its schema does not describe, as a ``before`` validator does."""
 COMPUTED = "x-computed"
-"""Lists the fields that an object is written with, but that its type computes and does not read."""
+"""The keyword that lists an object's computed fields, which its type writes to JSON but does not read."""
 DECIMAL = "x-decimal"
-"""Marks the schema of a Decimal, which otherwise equals that of ``float | str``; it has the limits on its digits."""
+"""The keyword that tells a Decimal's schema from that of ``float | str``. It holds the limits on the digits."""
 
 Schema: TypeAlias = Mapping[str, Any]
 _COMBINING = ("anyOf", "oneOf", "allOf")
 _CONSTRAINING = frozenset(("type", "properties", "enum", "const", "$ref", *_COMBINING))
-"""A schema without any of these allows everything."""
+"""A schema without any of these keywords is treated as allowing every value."""
 _MAX_BRANCHES = 200
 
 
 class Unwrapped(NamedTuple):
-    """A schema without its null, and the references that led to it."""
+    """The result of `unwrap`.
+
+    Attributes:
+        schema: the schema behind the references, without the alternative null.
+        is_nullable: whether the original schema also allows null.
+        references: the ``$ref`` values followed so far. Pass them to `unwrap` for the parts of this schema.
+    """
 
     schema: Schema
     is_nullable: bool
@@ -40,94 +54,120 @@ def resolve(reference: Any, root: Any) -> Any:
     for part in unquote(reference).split("/")[1:]:
         if isinstance(target, list):
             target = {str(index): item for index, item in enumerate(target)}
+        # In a JSON Pointer, "~1" stands for a slash and "~0" for a tilde.
         target = target.get(part.replace("~1", "/").replace("~0", "~")) if isinstance(target, Mapping) else None
     return target
 
 
 def unwrap(schema: Any, root: Any, references: tuple[str, ...] = ()) -> Unwrapped:
-    """Follow references, and take "this" out of "this or null". The ``type`` of the result is never a list.
+    """Follow a schema's references, and reduce "X or null" to X.
 
-    The `references` of the enclosing schemas are not followed again, so that a recursive type ends.
+    A union of several other types stays a union, without null. The ``type`` of the result is never a list: a list of
+    types becomes an ``anyOf``.
+
+    Args:
+        references: the references that led to the enclosing schemas. They are not followed again, so that walking a
+            recursive type ends.
     """
-    found, is_nullable = schema if isinstance(schema, Mapping) else {}, False
+    current, is_nullable = schema if isinstance(schema, Mapping) else {}, False
     for _ in range(limits.JSON_DEPTH):
-        lists = (word for word in ("type", *_COMBINING) if isinstance(found.get(word), list))
-        keyword = "$ref" if "$ref" in found else next(lists, None)
+        list_keywords = (candidate for candidate in ("type", *_COMBINING) if isinstance(current.get(candidate), list))
+        keyword = "$ref" if "$ref" in current else next(list_keywords, None)
         if keyword is None:
             break
-        found = dict(found)
-        members = found.pop(keyword)
+        current = dict(current)
+        members = current.pop(keyword)
         if keyword == "$ref":
             target = None if members in references else resolve(members, root)
             references, members = (*references, members), [target]
         elif keyword == "type":
             keyword, members = "anyOf", [{"type": name} for name in members]
-        variants = [one for one in members if types_of(one) != {"null"}]
+        variants = [member for member in members if types_of(member) != {"null"}]
         is_nullable |= len(variants) < len(members)
         if len(variants) != 1:
-            return Unwrapped({keyword: variants, **found}, is_nullable, references)
-        found = {**variants[0], **found} if isinstance(variants[0], Mapping) else found
-    return Unwrapped(found, is_nullable or "null" in types_of(found), references)
+            return Unwrapped({keyword: variants, **current}, is_nullable, references)
+        # Merge the only variant into its wrapper, whose keywords take precedence, and unwrap the result again.
+        current = {**variants[0], **current} if isinstance(variants[0], Mapping) else current
+    return Unwrapped(current, is_nullable or "null" in types_of(current), references)
 
 
 def plain_schema(schema: Any, root: Any = None) -> Schema:
-    """Return the part of a schema that says what kind of value is wanted: references followed, null left out."""
+    """Return a schema with its references followed and the alternative null removed. `root` defaults to the schema."""
     return unwrap(schema, schema if root is None else root).schema
 
 
 def properties_of(schema: Any, root: Any) -> Schema:
-    """Return the fields of a model, given its part of a schema; empty for any other type."""
+    """Return the schema of each field of an object by name, or an empty dict if the schema declares no fields."""
     return plain_schema(schema, root).get("properties") or {}
 
 
 def types_of(schema: Any) -> set[str]:
-    """Return the types that a schema itself names, or that a choice among texts and null implies."""
+    """Return the JSON types that a schema names directly, without following references or unions.
+
+    An ``enum`` or ``const`` that has only strings and null implies those types. An empty set means unknown.
+    """
     if not isinstance(schema, Mapping):
         return set()
     if "type" in schema:
         return set(map(str, schema["type"] if isinstance(schema["type"], list) else [schema["type"]]))
     choices = [schema["const"]] if "const" in schema else schema.get("enum")
-    if isinstance(choices, list) and all(isinstance(one, str | None) for one in choices):
-        return {"null" if one is None else "string" for one in choices}
+    if isinstance(choices, list) and all(isinstance(choice, str | None) for choice in choices):
+        return {"null" if choice is None else "string" for choice in choices}
     return set()
 
 
 def is_text(schema: Any, root: Any = None) -> bool:
-    """Return whether a schema wants only text, or text or null."""
+    """Return whether a schema allows only strings, or only strings and null."""
     return types_of(plain_schema(schema, root)) - {"null"} == {"string"}
 
 
 def branches(schemas: Sequence[Any], root: Schema) -> list[Schema]:
-    """Return schemas with what they refer to and their ``anyOf``, ``oneOf`` and ``allOf`` members, recursively."""
-    found, pending = dict[int, Schema](), list(schemas)
-    while pending and len(found) < _MAX_BRANCHES:
-        if isinstance(one := pending.pop(), Mapping) and id(one) not in found:
-            found[id(one)] = one
-            pending += [member for word in _COMBINING if isinstance(one.get(word), list) for member in one[word]]
-            pending += [resolve(one["$ref"], root)] if "$ref" in one else []
-    return list(found.values())
+    """Return the given schemas and, recursively, their ``$ref`` targets and ``anyOf``, ``oneOf`` and ``allOf`` members.
+
+    Anything that is not a mapping, such as the schema ``False``, is left out. The search stops at `_MAX_BRANCHES`.
+    """
+    branch_by_id, pending = dict[int, Schema](), list(schemas)
+    while pending and len(branch_by_id) < _MAX_BRANCHES:
+        if isinstance(schema := pending.pop(), Mapping) and id(schema) not in branch_by_id:
+            branch_by_id[id(schema)] = schema
+            pending += [
+                member for keyword in _COMBINING if isinstance(schema.get(keyword), list) for member in schema[keyword]
+            ]
+            pending += [resolve(schema["$ref"], root)] if "$ref" in schema else []
+    return list(branch_by_id.values())
 
 
-def child_branches(parents: Sequence[Schema], step: object, root: Schema) -> list[Schema]:
-    """Return the `branches` of a field, by name, or of an item, by index, from those of the value that holds it."""
-    found = []
-    for one in parents:
-        is_any = _CONSTRAINING.isdisjoint(one)
-        if isinstance(step, int):
-            first = one.get("prefixItems")
-            rest = one.get("items", is_any or "array" in types_of(one))
-            found.append(first[step] if isinstance(first, list) and step < len(first) else rest)
+def child_branches(parents: Sequence[Schema], key: object, root: Schema) -> list[Schema]:
+    """Return the branches of a field or item, given the branches of its container.
+
+    The result is empty if no branch of the container describes such a part. An empty schema in it allows any value.
+
+    Args:
+        key: an int for the index of an item. Anything else is the key of a field.
+    """
+    children = []
+    for parent in parents:
+        allows_anything = _CONSTRAINING.isdisjoint(parent)
+        if isinstance(key, int):
+            prefix_items = parent.get("prefixItems")
+            fallback = parent.get("items", allows_anything or "array" in types_of(parent))
+            children.append(
+                prefix_items[key] if isinstance(prefix_items, list) and key < len(prefix_items) else fallback
+            )
         else:
-            named, aliases = one.get("properties"), one.get(OTHER_NAMES)
-            name = str(aliases[step]) if isinstance(aliases, Mapping) and step in aliases else step
-            rest = one.get("additionalProperties", is_any or (named is None and "object" in types_of(one)))
-            found.append(named.get(name, rest) if isinstance(named, Mapping) else rest)
-    return branches([{} if one is True else one for one in found], root)
+            properties, aliases = parent.get("properties"), parent.get(OTHER_NAMES)
+            name = str(aliases[key]) if isinstance(aliases, Mapping) and key in aliases else key
+            # Unlike in JSON Schema itself, an object with declared properties has no other keys unless it says so.
+            fallback = parent.get(
+                "additionalProperties", allows_anything or (properties is None and "object" in types_of(parent))
+            )
+            children.append(properties.get(name, fallback) if isinstance(properties, Mapping) else fallback)
+    return branches([{} if child is True else child for child in children], root)
 
 
 def schemas_at(schema: Schema, path: Sequence[object] = ()) -> list[Schema]:
-    """Return the `branches` that describe the part of a value at a path of keys and indexes."""
-    found = branches([schema], schema)
-    for step in path:
-        found = child_branches(found, step, schema)
-    return found
+    """Return the branches of the part of a value at a path of keys and indexes; by default, of the whole value."""
+    current = branches([schema], schema)
+    for key in path:
+        current = child_branches(current, key, schema)
+    return current

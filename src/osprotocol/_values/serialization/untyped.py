@@ -78,7 +78,7 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
 
 def _write(value: Any, classes: set[type], what: str, role: Role, *, is_restored: bool) -> tuple[bytes, Any]:
     """The JSON of a value, and the value with its sets in the order of that JSON."""
-    if problem := find_problem(value, any_bytes=is_restored):
+    if problem := find_problem(value, allows_binary=is_restored):
         raise InvalidValueError(what, (problem,))
     try:
         ordered = with_sorted_sets(value) if classes & SETS else value

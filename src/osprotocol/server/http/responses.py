@@ -133,7 +133,7 @@ def json_body(model: type[B], *, optional: bool = False) -> Any:
         if raw and content_type != JSON:
             raise InvalidOptionError("Content-Type", f"must be {JSON}, not {content_type or 'empty'}")
         if not (optional and not raw):
-            parse(raw, "body", limit=LARGE_BODY_BYTES, name="BODY_BYTES")
+            parse(raw, "body", limit=LARGE_BODY_BYTES, limit_name="BODY_BYTES")
         try:
             # Strict JSON: "yes" is not a boolean and "1" is not a number.
             body = model.model_validate_json(raw or b"{}", strict=True)
