@@ -142,7 +142,9 @@ class Life:
             engine.writer.is_idle
             and not engine.worker.tasks.pending
             and not engine.callbacks._runners
-            and all(attempt.residence.is_idle or attempt.claim.is_over for attempt in engine.worker.attempts.values())
+            and all(
+                attempt.pending_work.is_idle or attempt.claim.is_over for attempt in engine.worker.attempts.values()
+            )
         )
 
     async def settle(self) -> bool:

@@ -12,12 +12,16 @@ from osprotocol._runtime.core.diagnostics import Diagnostics
 from osprotocol._runtime.core.driver import Stall, drive
 from osprotocol._runtime.core.gate import Gate
 from osprotocol._runtime.core.journal import Journal
+from osprotocol._runtime.core.pending_work import PendingWork
 from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol.testing import VirtualClock
+
+_unfinished = set()
+"""The tasks of suspended branches. The loop references them weakly, and cancels them only after the test."""
 
 
 def events_of(*records):
@@ -44,7 +48,8 @@ class Rig:
         self.scheduler = Scheduler(self.claim, self.pump)
         self.gate = Gate(self.scheduler, self.cursor)
         self.out = WriteBuffer(self.scheduler, self.cursor)
-        self.residence = Residence(self.gate, self.out, self.cursor)
+        self.pending_work = PendingWork(self.gate, self.cursor)
+        self.residence = Residence(self.gate, self.out, self.cursor, self.pending_work)
         self.journal = Journal(self.cursor, self.gate, self.out, self.residence)
         self.cancellation = Cancellation(self.journal, self.gate)
         self.diagnostics = Diagnostics(self.scheduler)
@@ -74,5 +79,7 @@ class Rig:
                 return error
 
         self.scheduler.add(branch, execute())
+        _unfinished.add(branch.task)
+        branch.task.add_done_callback(_unfinished.discard)
         await begun.wait()
         return branch

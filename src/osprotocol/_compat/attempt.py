@@ -11,7 +11,7 @@ from osprotocol._compat import _find
 _ATTRIBUTES = """claim.id claim.key claim.epoch claim.state claim.workflow claim.seen unwinding=claim.is_over
 worker.stall scheduler.answers scheduler.branches scheduler.busy scheduler.moved scheduler.pacer scheduler.root
 scheduler.pending_lookups scheduler.runnable scheduler.waits is_held=gate.is_paused spreading_cancels=gate._spreading
-scheduler.awaited_requests residence.is_idle journal.has_new_outcome journal.last journal.unread caller.draws
+scheduler.awaited_requests pending_work.is_idle journal.has_new_outcome journal.last journal.unread caller.draws
 cancel_delivered=cancellation.is_delivered cancellation.draining cancellation.stragglers cancellation.threads
 misuse=diagnostics.error diagnostics.ignores_unwind diagnostics.unawaited diagnostics.warned_locations
 matcher.replaced worker.loop replay=history"""

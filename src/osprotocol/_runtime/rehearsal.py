@@ -82,7 +82,7 @@ class ReplayCheck(Attempt):
 
     def pump(self) -> None:
         """Deliver the next outcome. When all are delivered and every branch is suspended, the run has passed."""
-        if self.scheduler.runnable or self.claim.is_over or "spreading" in self.gate.holds:
+        if self.pending_work.is_code_running or self.claim.is_over:
             return
         if not self.cursor.is_caught_up:
             self._replay_next()

@@ -59,7 +59,7 @@ class _Activity:
         parts = (engine.writer, engine.readers, engine.run_logs, self._people, *self._pending_starts)
         attempts = engine.worker.attempts.values()
         live = (one for one in attempts if not one.claim.is_over)
-        is_running = any(one.scheduler.runnable > 0 or "spreading" in one.gate.holds for one in live)
+        is_running = any(attempt.pending_work.is_code_running for attempt in live)
         is_settled = not (is_running or engine.worker.rehearsals) and not any(one.local(IdleChecks) for one in attempts)
         return is_settled and not engine.worker.processes.is_starting and all(one.is_idle for one in parts)
 

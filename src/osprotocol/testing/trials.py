@@ -296,10 +296,8 @@ class Trial:
             or engine.callbacks._runners
         ):
             return False
-        is_foreign = any(branch.is_foreign for one in attempts for branch in one.scheduler.branches.values())
-        return not is_foreign and not any(
-            one.scheduler.runnable or one.scheduler.busy or one.local(IdleChecks) or one.claim.is_over
-            for one in attempts
+        return not any(
+            attempt.pending_work.is_active or attempt.local(IdleChecks) or attempt.claim.is_over for attempt in attempts
         )
 
     async def _settle(self) -> None:

@@ -136,7 +136,8 @@ class _Worker(Process):
         if not self.world.in_flight:
             return super()._is_still
         worker = self.engine.worker
-        active = [one.scheduler for one in worker.attempts.values() if not (one.residence.is_idle or one.claim.is_over)]
+        live = [attempt for attempt in worker.attempts.values() if not attempt.claim.is_over]
+        active = [attempt.scheduler for attempt in live if not attempt.pending_work.is_idle]
         return (
             self.engine.writer.is_idle
             and not worker.tasks.pending

@@ -159,7 +159,7 @@ class Capacity:
 
 def _can_move(attempt: Attempt) -> bool:
     """Return whether a run that waits for a slot does nothing else, and is quick to replay."""
-    state, scheduler, is_ending = attempt.claim.state, attempt.scheduler, attempt.residence.is_ending
-    is_active = scheduler.runnable or scheduler.pending_lookups or scheduler.waits
-    has_own_tasks = any(one.hosted or one.is_foreign for one in attempt.scheduler.branches.values())
-    return not (is_ending or is_active or has_own_tasks) and state.event - state.chapter < SHORT_JOURNAL_EVENTS
+    if attempt.residence.is_ending or attempt.pending_work.has_work_besides_slots:
+        return False
+    state = attempt.claim.state
+    return state.event - state.chapter < SHORT_JOURNAL_EVENTS

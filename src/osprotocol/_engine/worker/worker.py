@@ -438,7 +438,7 @@ class Worker:
         self.running.record_now(self.running.steps)
         for attempt in list(self.attempts.values()):
             attempt.gate.hold("shutdown")
-            if attempt.residence.is_idle:
+            if attempt.pending_work.is_idle:
                 attempt.residence.park_now()
 
     async def wait_until_idle(self, timeout_s: float) -> None:

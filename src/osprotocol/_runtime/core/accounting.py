@@ -16,6 +16,7 @@ from osprotocol._runtime.calls.describe import Caller
 from osprotocol._runtime.compat.old_journals import is_answer_passed
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.journal import Journal
+from osprotocol._runtime.core.pending_work import PendingWork
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.history import History
@@ -68,7 +69,7 @@ def _not_left_behind(history: History, unfinished: dict[str, Recorded]) -> dict[
     return found
 
 
-def is_stuck(cursor: ReplayCursor, scheduler: Scheduler) -> bool:
+def is_stuck(cursor: ReplayCursor, scheduler: Scheduler, pending_work: PendingWork) -> bool:
     """Return whether a record is unclaimed, and the suspended code cannot claim it, even with an edited hosted call."""
     missing = cursor.expected
     if missing is None or missing.position in scheduler.waits or scheduler.pending_lookups:
@@ -76,7 +77,7 @@ def is_stuck(cursor: ReplayCursor, scheduler: Scheduler) -> bool:
     branches = scheduler.branches.values()
     if _is_passed(branches, missing.position):
         return True
-    if any(one.is_foreign or (one.hosted is not None and one.hosted.may_continue) for one in branches):
+    if pending_work.may_call_unprompted:
         return False
     host = group_of(missing.position)
     hosted = next((one.hosted for one in branches if one.position == host), None)

@@ -66,7 +66,7 @@ class Agenda:
     def __init__(self, journal: Journal, gate: Gate) -> None:
         self._journal, self._gate, self._scheduler = journal, gate, gate.scheduler
         self._claim, self._clock = journal.claim, journal.claim.owner.clock
-        journal.residence.watch(self)
+        journal.residence.pending_work.watch(self)
         self._numbers = itertools.count()
         self._timers: list[_Item] = []
         self._arrived: list[_Item] = []

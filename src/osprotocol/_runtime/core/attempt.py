@@ -33,6 +33,7 @@ from osprotocol._runtime.core.driver import Stall, abandoned, drive
 from osprotocol._runtime.core.gate import CancelShield, Gate
 from osprotocol._runtime.core.host_ends import HostEnds
 from osprotocol._runtime.core.journal import Journal
+from osprotocol._runtime.core.pending_work import PendingWork
 from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.core.pools.process_pool import StepProcesses
 from osprotocol._runtime.core.pools.running_steps import RunningStep, RunningSteps
@@ -185,7 +186,8 @@ class Attempt:
         self.scheduler = Scheduler(self.claim, self.pump)
         self.gate = Gate(self.scheduler, cursor)
         self.out = self._buffer(self.scheduler, cursor)
-        self.residence = Residence(self.gate, self.out, cursor)
+        self.pending_work = PendingWork(self.gate, cursor)
+        self.residence = Residence(self.gate, self.out, cursor, self.pending_work)
         self.journal = Journal(cursor, self.gate, self.out, self.residence)
         self.cancellation = Cancellation(self.journal, self.gate)
         self.diagnostics = Diagnostics(self.scheduler)
@@ -262,7 +264,7 @@ class Attempt:
         if self._agenda is not None:
             self._agenda.close()
             # Without cycles, all that the attempt holds is freed at once, and not by the garbage collector.
-            self.residence.watch(None)
+            self.pending_work.watch(None)
             self._agenda = None
 
     # --------------------------------------------------------------- operations
@@ -373,7 +375,8 @@ class Attempt:
     def pump(self) -> None:
         """Deliver what is next, if all branches are suspended."""
         claim, scheduler, gate = self.claim, self.scheduler, self.gate
-        if scheduler.runnable or claim.is_over or "spreading" in gate.holds or claim.phase is Phase.WARM:
+        # The first two conditions are `PendingWork.is_code_running`, inlined because every step gets here.
+        if scheduler.runnable or "spreading" in gate.holds or claim.is_over or claim.phase is Phase.WARM:
             return
         if not self.cursor.is_caught_up:
             self._replay_next()
@@ -430,7 +433,7 @@ class Attempt:
             scheduler.resolve(scheduler.waits[position], self.history.recorded[position].completed)
         elif self.sagas is None or not self.sagas.replay_halt():
             with suppress(Unwind):  # the store has failed
-                if is_stuck(cursor, scheduler):
+                if is_stuck(cursor, scheduler, self.pending_work):
                     self._on_stuck()
 
     def _on_stuck(self) -> None:
@@ -455,7 +458,7 @@ class Attempt:
         """Deliver the cancel once the cleanup has ended, or can get no further in its time."""
         if not shield.is_needed():
             self._deliver_cancel(live=True)
-        elif not (self.scheduler.busy or self.scheduler.foreign):
+        elif not self.pending_work.has_work_in_flight:
             self.cancellation.rest()
 
     def stop_steps(self, branches: Iterable[Branch]) -> None:
@@ -479,7 +482,7 @@ class Attempt:
     def _on_idle(self) -> None:
         is_cancelling = self.gate.is_cancel_pending or "cancel" in self.residence.verdicts
         is_timing_out = is_overdue(self.claim.state) and not self.gate.is_halted
-        if self.scheduler.busy or self.scheduler.foreign or is_cancelling or is_timing_out:
+        if self.pending_work.has_work_in_flight or is_cancelling or is_timing_out:
             return
         if self.diagnostics.error is not None and not (self.gate.is_paused or self._owes_undos):
             self.worker.fail_attempt(self, self.diagnostics.error)

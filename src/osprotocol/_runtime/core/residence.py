@@ -6,29 +6,19 @@ import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import Context
-from typing import Any, Literal, Protocol
+from typing import Any, Literal
 
 from osprotocol._introspection.cleanup import waits_with_timer
 from osprotocol._introspection.foreign_awaits import await_location
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.gate import Gate
 from osprotocol._runtime.core.map_progress import MapProgress
+from osprotocol._runtime.core.pending_work import PendingWork
 from osprotocol._runtime.core.phases import Phase, Trigger
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._store.transaction import Operation
-
-
-class Upcoming(Protocol):
-    """What will move a waiting run: its `Agenda`."""
-
-    @property
-    def wake_at(self) -> int | None: ...
-    @property
-    def has_arrived(self) -> bool: ...
-    def close(self) -> None: ...
 
 
 class Residence:
@@ -42,16 +32,12 @@ class Residence:
     verdicts: frozenset[Literal["cancel", "timeout"]] = frozenset()
     progress: MapProgress | None = None
     _pins = 0
-    _upcoming: Upcoming | None = None
     _linger: asyncio.TimerHandle | None = None
 
-    def __init__(self, gate: Gate, out: WriteBuffer, cursor: ReplayCursor) -> None:
+    def __init__(self, gate: Gate, out: WriteBuffer, cursor: ReplayCursor, pending_work: PendingWork) -> None:
         self._claim, self.scheduler, self._gate, self._out, self._cursor = out.claim, gate.scheduler, gate, out, cursor
+        self.pending_work = pending_work
         out.claim.on_lost(self.fence)
-
-    def watch(self, upcoming: Upcoming | None) -> None:
-        """Let a parked run be woken for these timers and outcomes."""
-        self._upcoming = upcoming
 
     def track_progress(self) -> MapProgress:
         """Return the progress of the run."""
@@ -63,30 +49,21 @@ class Residence:
         self.verdicts = self.verdicts | {subject} if is_judging else self.verdicts - {subject}
 
     @property
-    def is_idle(self) -> bool:
-        """Whether the attempt could be unwound now without losing work."""
-        scheduler = self.scheduler
-        return not (scheduler.runnable or scheduler.busy or (scheduler.deliveries and not self._gate.is_paused))
-
-    @property
     def is_ending(self) -> bool:
         """Whether a cancel or a timeout is under way."""
         return bool(self.verdicts) or self._claim.state.cancel != "none"
-
-    def _outlook(self) -> tuple[int | None, bool]:
-        """Return when the next timer ends, and whether the code can continue as soon as nothing holds it."""
-        upcoming, has_more = self._upcoming, bool(self._gate.waiting or self.scheduler.deliveries)
-        return (None, has_more) if upcoming is None else (upcoming.wake_at, has_more or upcoming.has_arrived)
 
     # ------------------------------------------------------------------ staying
 
     def rest(self) -> None:
         """Linger or park: nothing runs or can be delivered, so the run waits for a person, a timer or another run."""
-        claim, gate, (wake_at, has_more) = self._claim, self._gate, self._outlook()
+        claim, gate = self._claim, self._gate
+        wake_at = self.pending_work.wake_at
+        has_ready_work = self.pending_work.has_ready_work
         state, owner = claim.state, claim.owner
         due = min((at for at in (wake_at, timeout_at(state)) if at is not None), default=None)
         is_due = due is not None and due <= owner.clock.now()
-        if (not gate.is_paused and (has_more or is_due)) or gate.holds == {"timeout"}:
+        if (not gate.is_paused and (has_ready_work or is_due)) or gate.holds == {"timeout"}:
             return  # the outcome or the timeout is handled as soon as the loop gets to it
         may_linger = owner.linger_s > 0 and state.children_paused_at is None  # parking stops the clock of a timeout
         if gate.holds & {"shutdown", "queue"}:
@@ -95,7 +72,7 @@ class Residence:
             is_asking = self.scheduler.awaited_requests or state.open_requests or state.children_waiting
             if claim.phase is Phase.EXECUTING and (is_asking or state.pause_at is not None):
                 claim.move("yield")
-                self._out.send(c.Yield(claim.epoch, claim.seen, wake_at, runnable=has_more))
+                self._out.send(c.Yield(claim.epoch, claim.seen, wake_at, runnable=has_ready_work))
             if self._linger is None:  # a copy of the context variables would keep the attempt alive
                 self._linger = owner.loop.call_later(owner.linger_s, self.park, context=Context())
                 owner.on_attempt_idle(claim)
@@ -120,7 +97,7 @@ class Residence:
             return False
         if self.scheduler.queued_for_limits or self._gate.is_cancel_held_back:
             return True
-        return self._outlook()[0] is not None
+        return self.pending_work.wake_at is not None
 
     def activate(self, *, is_stored: bool = False) -> None:
         """Mark the run as executing again. If that `is_stored`, nothing is sent."""
@@ -146,10 +123,10 @@ class Residence:
         if self._keeps_cleanup():
             return
         self._stop_lingering()
-        if claim.is_over or claim.phase is Phase.WARM or not self.is_idle or not self._cursor.is_over:
+        if claim.is_over or claim.phase is Phase.WARM or not self.pending_work.is_idle or not self._cursor.is_over:
             return
         self._warn_of_timers()
-        is_unsettled = "shutdown" in self._gate.holds or scheduler.pending_lookups or scheduler.foreign
+        is_unsettled = "shutdown" in self._gate.holds or self.pending_work.may_resume_by_itself
         if is_unsettled or self.is_ending or not claim.owner.keep_warm(claim):
             self.park_now()
             return
@@ -172,17 +149,18 @@ class Residence:
         self.leave(self._release()._replace(keeps_place=True) if keeps_place else self._release())
 
     def _release(self) -> c.Yield:
-        claim, scheduler, (wake_at, has_more) = self._claim, self.scheduler, self._outlook()
-        is_caught_up = not (scheduler.runnable or scheduler.deliveries) and self._cursor.is_over
-        more = bool(scheduler.busy or scheduler.foreign or has_more or not is_caught_up or self._has_to_end())
-        wake_at = None if more else wake_at
-        return c.Yield(claim.epoch, claim.seen, wake_at, True, more, is_caught_up, retrying=self._out.retrying)
-
-    def _has_to_end(self) -> bool:
-        """Return whether the attempt is out of time, and waits for no rollback. No timer would wake it again."""
-        if not (self._gate.is_halted or is_overdue(self._claim.state)):
-            return False
-        return not any(branch.rolls_back for branch in self.scheduler.branches.values())
+        """Return the command that releases the run, and says when it must be claimed again."""
+        claim, pending_work = self._claim, self.pending_work
+        can_continue = pending_work.can_continue
+        return c.Yield(
+            claim.epoch,
+            claim.seen,
+            None if can_continue else pending_work.wake_at,
+            release=True,
+            runnable=can_continue,
+            is_caught_up=pending_work.has_seen_outcomes,
+            retrying=self._out.retrying,
+        )
 
     def leave(self, command: c.Command | None, done: Callable[[Operation], None] | None = None) -> None:
         """Unwind the code. If there is a command, send it to release the run."""
@@ -215,5 +193,5 @@ class Residence:
 
     def _stop_timers(self) -> None:
         self._stop_lingering()
-        if self._upcoming is not None:
-            self._upcoming.close()
+        if self.pending_work.upcoming is not None:
+            self.pending_work.upcoming.close()

@@ -25,6 +25,8 @@ def _ignore(*_: object) -> None:
 class Scheduler:
     """The branches of an attempt, and what they wait for.
 
+    To learn from its counts whether the attempt is still moving, ask `PendingWork`.
+
     Attributes:
         pump: called when all branches may be suspended, so that the next outcome can be delivered.
         runnable: branches whose code runs or is about to. A pacer counts as one, and so does a journal that loads.

@@ -1,0 +1,152 @@
+"""`PendingWork`: is an attempt still moving, or can only a person, a timer or another run move it?
+
+The `Scheduler` counts each kind of work. Which kinds matter depends on what the caller is about to do, so there are
+several questions, and this module answers all that combine counts. An x marks the work that makes an answer true (for
+`is_idle` and `has_seen_outcomes`, false):
+
+                             runnable  busy  foreign  pending  queued   what else
+                             code      work  await    lookup   outcome
+    is_code_running          x                                          a spreading cancel
+    has_work_in_flight                 x     x
+    is_active                x         x     x
+    is_idle                  x         x                       x        (no outcome counts while the run is paused)
+    has_ready_work                                             x        a branch at the gate; an arrived outcome
+    has_seen_outcomes        x                                 x        the rest of the replay
+    can_continue             x         x     x                 x        as in the two rows above; being out of time
+    may_resume_by_itself                     x        x
+    has_work_besides_slots   x               x        x                 any awaited outcome; hosted code
+    may_call_unprompted                      x                          hosted code that may continue
+
+`Attempt.pump` and `Attempt.begin_step` read the counts directly, because every step passes through them.
+"""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from osprotocol._lifecycle.holds import is_overdue
+from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.replay.cursor import ReplayCursor
+
+
+class Upcoming(Protocol):
+    """The timers and outcomes that will move a waiting run: its `Agenda`."""
+
+    @property
+    def wake_at(self) -> int | None: ...
+    @property
+    def has_arrived(self) -> bool: ...
+    def close(self) -> None: ...
+
+
+class PendingWork:
+    """Answers what an attempt still has to do by itself. It only reads the other parts.
+
+    Attributes:
+        upcoming: None until the code waits for a timer or an outcome, and again after the code has ended.
+    """
+
+    upcoming: Upcoming | None = None
+
+    def __init__(self, gate: Gate, cursor: ReplayCursor) -> None:
+        self._scheduler = gate.scheduler
+        self._gate = gate
+        self._cursor = cursor
+
+    def watch(self, upcoming: Upcoming | None) -> None:
+        """Take these timers and outcomes into account, so that a parked run is woken for them."""
+        self.upcoming = upcoming
+
+    # ---------------------------------------------------------- what happens now
+
+    @property
+    def is_code_running(self) -> bool:
+        """Whether the workflow's code runs or is about to, so that no outcome may be delivered.
+
+        The tasks of a `ctx.host` are not branches. While a cancel spreads among them, they count as running.
+        """
+        return bool(self._scheduler.runnable) or "spreading" in self._gate.holds
+
+    @property
+    def has_work_in_flight(self) -> bool:
+        """Whether a step, a commit, a read or a foreign await is under way. Its end will move the attempt."""
+        return bool(self._scheduler.busy or self._scheduler.foreign)
+
+    @property
+    def is_active(self) -> bool:
+        """Whether a branch can run, or work is in flight.
+
+        Unlike for `is_idle`, a foreign await counts, because the code continues after it. A queued outcome does not,
+        because a hold may keep it back for good.
+        """
+        return bool(self._scheduler.runnable) or self.has_work_in_flight
+
+    @property
+    def may_call_unprompted(self) -> bool:
+        """Whether suspended code may call another operation without being given an outcome.
+
+        A replay waits for such code before it concludes that a record will never be claimed.
+        """
+        return any(
+            branch.is_foreign or (branch.hosted is not None and branch.hosted.may_continue)
+            for branch in self._scheduler.branches.values()
+        )
+
+    # ---------------------------------------------------------- what comes next
+
+    @property
+    def wake_at(self) -> int | None:
+        """When the next timer of the code ends; None if it has none."""
+        return None if self.upcoming is None else self.upcoming.wake_at
+
+    @property
+    def has_ready_work(self) -> bool:
+        """Whether suspended code can continue as soon as nothing holds the attempt."""
+        if self._gate.waiting or self._scheduler.deliveries:
+            return True
+        return self.upcoming is not None and self.upcoming.has_arrived
+
+    @property
+    def has_seen_outcomes(self) -> bool:
+        """Whether the code has received every recorded outcome, and has got to the waits that follow them."""
+        return not (self._scheduler.runnable or self._scheduler.deliveries) and self._cursor.is_over
+
+    @property
+    def can_continue(self) -> bool:
+        """Whether a run that is released now must be claimed again without waiting for a timer or an answer."""
+        return self.has_work_in_flight or self.has_ready_work or not self.has_seen_outcomes or self._has_to_end()
+
+    def _has_to_end(self) -> bool:
+        """Return whether the attempt is out of time, and waits for no rollback. No timer would wake it again."""
+        if not (self._gate.is_halted or is_overdue(self._scheduler.claim.state)):
+            return False
+        return not any(branch.rolls_back for branch in self._scheduler.branches.values())
+
+    # ------------------------------------------------- whether the run may leave
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether the attempt could be unwound now without losing work.
+
+        A foreign await does not count: it may never end, and the next pass repeats it. Nor do the queued outcomes of
+        a paused run, which are in the journal, and are not delivered before the pause ends.
+        """
+        scheduler = self._scheduler
+        return not (scheduler.runnable or scheduler.busy or (scheduler.deliveries and not self._gate.is_paused))
+
+    @property
+    def may_resume_by_itself(self) -> bool:
+        """Whether a lookup or a foreign await could resume an idle attempt. Then it cannot be kept as a warm copy."""
+        return bool(self._scheduler.pending_lookups or self._scheduler.foreign)
+
+    @property
+    def has_work_besides_slots(self) -> bool:
+        """Whether an attempt whose steps wait for slots of this worker does or awaits anything else.
+
+        Only a run that does not is moved to another worker. Those waits are `busy` work, so that count is left out:
+        compare it with the number of waits.
+        """
+        scheduler = self._scheduler
+        if scheduler.runnable or scheduler.pending_lookups or scheduler.waits:
+            return True
+        return any(branch.hosted or branch.is_foreign for branch in scheduler.branches.values())
