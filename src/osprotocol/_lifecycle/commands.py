@@ -1,6 +1,13 @@
-"""Everything that can be asked of a run. A new verb is a new command here and a branch in `decide`, nothing else.
+"""The commands that can change a run. To add one, define it here, list it in `Command`, and handle it in `decide`.
 
-`epoch` names the ownership under which an attempt writes; a command of an older epoch is refused.
+These field names mean the same in every command. Instants are microseconds since 1970, and user data is JSON text.
+
+- `epoch` identifies the claim under which an attempt writes. The command is rejected if that claim has ended.
+- `by` is the actor: the name of a person, or a text such as ``run:ID``.
+- `following` marks a command that the engine derives from another change, usually of the parent. It is ignored, not
+  rejected, if it does not apply.
+- `forgotten` and `offered` are positions that a retry no longer replays. A forgotten operation is executed again, and
+  the outcome of an offered one is reused if the code makes the same call.
 """
 
 from __future__ import annotations
@@ -18,9 +25,10 @@ DISCARDED_RESULT = "step.discarded"
 
 
 class Entry(NamedTuple):
-    """One record that an attempt adds to the journal; replay reads those that have a position.
+    """A record that an attempt adds to the journal, where it becomes an `Event` with the same fields.
 
-    `at` is when it happened, for those that are taken over from another run. `title` is that of the step.
+    Replay reads the entries that have a position. `at` is the original time of an entry that is copied from another
+    run; None means now. `title` is the title of the step.
     """
 
     type: str
@@ -34,12 +42,12 @@ class Entry(NamedTuple):
 
 
 class FailedTry(NamedTuple):
-    """A failure that is followed by another try.
+    """A failure of a step or an attempt that will be retried.
 
     Attributes:
-        until: when that is due, less the time for which the run had been paused so far.
-        step: None for an attempt of the run.
-        data: has ``attempt`` and ``error``, as its event does.
+        until: when the next try is due, minus the run's `paused_us` so far, so that a later pause delays the try.
+        step: the name of the step; None for an attempt of the run.
+        data: ``attempt`` and ``error``, as in the event of the failure.
     """
 
     at: int
@@ -49,9 +57,10 @@ class FailedTry(NamedTuple):
 
 
 class Claim(NamedTuple):
-    """A worker takes the run to execute it; `code` says which code that is, and `edition` also its source.
+    """Make the worker with the key `owner` the owner of a ready run, with a new epoch.
 
-    `timeout` is the one that this code declares.
+    The other fields describe the workflow as that worker has it. `code` is its version, or else a digest of its source;
+    `edition` also changes with an edit that keeps the version; `timeout` is what its decorator declares.
     """
 
     owner: int
@@ -61,7 +70,17 @@ class Claim(NamedTuple):
 
 
 class Start(NamedTuple):
-    """Accept a run. `key` is the row it will have; `claim` is by the worker that takes it at once, if one does."""
+    """Create a run. The fields that are not listed here set the `RunState` columns of the same name.
+
+    Attributes:
+        key: the key of the run's row; 0 lets the transaction choose it.
+        input: the arguments, which are stored in the run's first event.
+        start_at: the time of a delayed start.
+        claim: the claim of a worker that takes the run in the same commit.
+        former_input: the input with unsorted sets, as an earlier release may have stored it for the same idempotency
+            key.
+        former_line: likewise `line`, as the existing runs that share this start's own limit may have it.
+    """
 
     key: int
     id: str
@@ -95,22 +114,25 @@ class Start(NamedTuple):
     has_timed_ancestor: bool | None = None
     start_functions: str | None = None
     has_own_cleanup_timeout: bool | None = None
-    former_input: bytes | None = None  # with its sets unsorted, as an existing run with its key may have it
-    former_line: str | None = None  # likewise, as the runs that it shares its own limit with may have it
+    former_input: bytes | None = None
+    former_line: str | None = None
 
     def is_expired(self, now: int) -> bool:
-        """Whether it is already too late for the run to begin."""
+        """Return whether it is already too late for the run to begin."""
         return self.expires_at is not None and self.expires_at <= now
 
 
 class TakePlace(NamedTuple):
-    """The run has a place in its line. `quota` is what it was admitted under, if that may differ from its own."""
+    """Give a queued run a slot under its limit. `quota`, if given, replaces the numbers of the run's stored limit."""
 
     quota: Quota | None = None
 
 
 class ChangeLimit(NamedTuple):
-    """The limit of the run's workflow has changed. A run that has not begun queues again; any other has a place."""
+    """Move a run to its workflow's changed limit. A run that has not begun queues again; any other run has a slot.
+
+    `line` and `source` are the new values of `RunState.line` and `RunState.limit_source`.
+    """
 
     line: str | None
     source: str | None
@@ -118,15 +140,15 @@ class ChangeLimit(NamedTuple):
 
 
 class WaitInLine(NamedTuple):
-    """Nobody of its line may begin before then. A run that has a place and has not begun gives it back."""
+    """Keep a run that has not begun in its limit's queue until an instant. If it has a slot, it releases the slot."""
 
     until: int
 
 
 class Record(NamedTuple):
-    """An attempt adds to the journal: work was done, which clears the count of deaths.
+    """Append an attempt's entries to the journal. This counts as progress, and so resets `RunState.deaths`.
 
-    `retrying` has the last failure among its steps that are retrying, if any is. None leaves the run as it is.
+    `retrying` has the last failure among the steps that are retrying, and is empty if no step is. None changes nothing.
     """
 
     epoch: int
@@ -135,18 +157,18 @@ class Record(NamedTuple):
 
 
 class RequireFormat(NamedTuple):
-    """From here on, only workers that know this format may execute the run. A sender of a value has no epoch."""
+    """Raise the run's format, so that older workers leave the run alone. `epoch` is None outside its attempt."""
 
     epoch: int | None
     format: int
 
 
 class AwaitStopped(NamedTuple):
-    """The attempt begins or ends to wait for work that was stopped and still executes.
+    """Report that the attempt begins or ends a wait for work that was stopped but is still executing.
 
     Attributes:
-        step: one whose thread keeps the run's slot under a limit. Only a cancel by force ends the run meanwhile.
-        until: when the wait ends at the latest. The time for a cleanup counts from then.
+        step: a step whose thread keeps the run's slot under a limit. Only a forced cancel ends the run meanwhile.
+        until: when the wait ends at the latest. The time allowed for a cleanup counts from then.
     """
 
     epoch: int
@@ -155,21 +177,21 @@ class AwaitStopped(NamedTuple):
 
 
 class ExtendCleanup(NamedTuple):
-    """A step of the cleanup begins a retry delay that does not count against its time."""
+    """Postpone the deadline of a cancelled run's cleanup by the retry delay of one of its steps."""
 
     epoch: int
     by_us: int
 
 
 class SetSaga(NamedTuple):
-    """The attempt's blocks of `ctx.saga` have changed: one is ``undoing``, else one is ``open``, else None."""
+    """Store the phase of the run's sagas: ``undoing`` if one rolls back, else ``open`` if one is open, else None."""
 
     epoch: int
     phase: str | None
 
 
 class SetProgress(NamedTuple):
-    """The code reports how far it is."""
+    """Store the progress that the workflow code reports."""
 
     epoch: int
     current: int
@@ -178,12 +200,17 @@ class SetProgress(NamedTuple):
 
 
 class Yield(NamedTuple):
-    """Nothing of the attempt executes any more.
+    """Report that nothing of the attempt is executing any more, and optionally park the run.
 
-    `seen` is the last event that the attempt has taken up; a wake after it stays. `release` gives the run back;
-    `runnable` says that there is code to go on with as soon as nothing holds the run; `is_caught_up` that the
-    code has nevertheless seen every outcome in the journal; `keeps_place` that it goes before newer runs;
-    `is_lost` that steps may have been cut off without a record.
+    Attributes:
+        seen: the number of the last event that the attempt has processed. A later wakeup stays pending.
+        wake_at: when the next sleep of the code ends.
+        release: park the run: the worker gives up its claim. Otherwise the attempt stays in memory.
+        runnable: the code can continue as soon as nothing holds the run.
+        is_caught_up: the code has seen every outcome in the journal, even if it is `runnable`.
+        keeps_place: workers claim the run before newer runs.
+        retrying: as in `Record`.
+        is_lost: steps may have been cut off without a record.
     """
 
     epoch: int
@@ -198,27 +225,28 @@ class Yield(NamedTuple):
 
 
 class Activate(NamedTuple):
-    """The attempt, still in memory, goes on."""
+    """Report that an idle attempt, which is still in memory, executes again. `seen` is as in `Yield`."""
 
     epoch: int
     seen: int
 
 
 class Complete(NamedTuple):
-    """The code returned."""
+    """End the run with the result that its code has returned."""
 
     epoch: int
     result: str
 
 
 class Fail(NamedTuple):
-    """The attempt ended with an error. `retry` says whether the code allows another try; `after_ms` when, if it does.
-
-    That one keeps nothing of the positions in `forgotten`, and is offered the outcomes of those in `offered`. The
-    traceback belongs to the event alone: the row of the run is read for every list.
+    """End the attempt with an error. The run is retried if `retry` is true and it has attempts left; else it fails.
 
     Attributes:
-        least_ms: the shortest delay before that try, which a step or child run has asked for.
+        fraction: a random number from 0 to 1, for the jitter of the retry delay.
+        after_ms: a delay that replaces the backoff.
+        traceback: stored only in the event, because the run's row is read for every list of runs.
+        is_timeout: the attempt has timed out. If the run is cancelling, it is then parked for its cleanup.
+        least_ms: the minimum delay, which a step or a child run has asked for.
     """
 
     epoch: int
@@ -234,10 +262,9 @@ class Fail(NamedTuple):
 
 
 class PlanAgain(NamedTuple):
-    """A retry has only replayed the failure that ended its code. The same attempt begins again, as after a `Fail`.
+    """Begin the same attempt again, as after a `Fail`, because it has only replayed the failure of an earlier attempt.
 
-    Attributes:
-        not_before: the end of the delay that this failure has asked for.
+    `not_before` is the end of the delay that this failure has asked for.
     """
 
     epoch: int
@@ -247,14 +274,17 @@ class PlanAgain(NamedTuple):
 
 
 class UnfinishedCleanup(NamedTuple):
-    """Why the cleanup of a cancelled run is incomplete. It becomes the run's error."""
+    """Why the cleanup of a cancelled run is incomplete. This is not a command; it becomes the run's error."""
 
     problem: str
     error_type: str = "CancelledError"
 
 
 class EndCancelled(NamedTuple):
-    """The attempt ended by a rejection nobody caught, or its cleanup is done or was cut off."""
+    """End the run as cancelled: its cleanup is over, or its code has not caught the rejection of an approval.
+
+    `reason` and `by` count only if nobody has requested a cancel. `is_cut_off` says that the cleanup was interrupted.
+    """
 
     epoch: int
     reason: str | None = None
@@ -264,9 +294,9 @@ class EndCancelled(NamedTuple):
 
 
 class ContinueWith(NamedTuple):
-    """The code ends its chapter: the run begins again with other input, as its chapter of that number.
+    """End the current chapter, and begin the run again with new input, as the chapter with the number `chapter`.
 
-    The requests in `carried` go on: code that asks the same again has them.
+    `carried` has the ids of the requests that stay open, so that the new chapter can reuse them.
     """
 
     epoch: int
@@ -276,14 +306,14 @@ class ContinueWith(NamedTuple):
 
 
 class CarryOver(NamedTuple):
-    """A request of the chapter that has just ended, whose answer no code has seen, is kept for this one."""
+    """Keep a request whose answer no code has seen for the chapter that begins. See `OpenRequest` for `ask_digest`."""
 
     request_id: str
     ask_digest: str
 
 
 class ReuseRequest(NamedTuple):
-    """The code asks at a position what the chapter before had asked."""
+    """Move a carried request to the position at which the new chapter asks the same question."""
 
     epoch: int
     request_id: str
@@ -292,13 +322,17 @@ class ReuseRequest(NamedTuple):
 
 
 class PassTimeout(NamedTuple):
-    """The timeout has passed and its policy is to go on."""
+    """Record that the attempt has timed out. The worker applies ``on_timeout`` with further commands."""
 
     epoch: int
 
 
 class Pause(NamedTuple):
-    """`following` is a parent's. The store looks up `gate_above`, here and for `Resume`."""
+    """Pause a run and its descendants.
+
+    The store fills in `gate_above` if an ancestor waits at a gate (a request that was opened from outside its code). It
+    is the reason for the pause that the run inherits from that gate.
+    """
 
     by: str
     reason: str | None = None
@@ -307,19 +341,25 @@ class Pause(NamedTuple):
 
 
 class Resume(NamedTuple):
+    """End the pause of a run and its descendants. `gate_above` is as in `Pause`."""
+
     by: str
     following: bool = False
     gate_above: str | None = None
 
 
 class RetryNow(NamedTuple):
+    """Skip the delay before the next attempt of a run, and before the next try of each of its steps."""
+
     by: str
 
 
 class Cancel(NamedTuple):
-    """`graceful` None means as the run's options say. `following` is a parent's; it never fails.
+    """Cancel a run and its descendants.
 
-    `is_confirmed`: a person has cancelled an ancestor, so a restore no longer holds the cleanup.
+    Attributes:
+        graceful: whether the code may clean up first; None leaves that to the run's options.
+        is_confirmed: a person has cancelled an ancestor, so a restored backup no longer holds the cleanup.
     """
 
     by: str
@@ -330,14 +370,23 @@ class Cancel(NamedTuple):
 
 
 class JudgeCancel(NamedTuple):
-    """What before_cancel said."""
+    """Apply the result of the run's ``before_cancel`` callback: drop the requested cancel on a `veto`, or begin it."""
 
     epoch: int
     veto: bool
 
 
 class OpenRequest(NamedTuple):
-    """Ask a person. `epoch` None is a gate from outside; `key` is the row that the request will have."""
+    """Open a request: a question to people, or a wait for a message.
+
+    Most fields set the `RequestState` column, or the field of `Rules`, with the same name.
+
+    Attributes:
+        epoch: None if the request does not come from an attempt, as with a gate that is opened from outside.
+        ask_digest: the fingerprint of the call that asks, which replay compares.
+        timeout_ms, escalate_ms: how long after its opening the request expires, and is escalated.
+        release: the worker gives up its claim in the same commit.
+    """
 
     epoch: int | None
     key: int
@@ -367,17 +416,21 @@ class OpenRequest(NamedTuple):
 
 
 class Withdraw(NamedTuple):
-    """The code no longer needs the answer that it asked for at a position."""
+    """Cancel the open request at a position, because the code no longer needs the answer."""
 
     epoch: int
     position: str
 
 
 class Vote(NamedTuple):
-    """One person's yes or no. `request_id` None means the only open approval, or else the only open interrupt.
+    """Cast one person's vote on an approval, or answer an interrupt with True or False.
 
-    `channel` is where a program could vote without that person: the request has to allow it. `value` is JSON of what is
-    approved, if that is not what was asked about. `eligibility` is what the store says of them, not they.
+    Attributes:
+        request_id: None means the only open approval, or else the only open interrupt.
+        seen: ``REVISION:DIGEST``, or the digest, of the request as the person saw it. A stale vote is rejected.
+        channel: set if a program could vote there without the person. The request must allow that channel.
+        value: the edited payload that the person approves.
+        eligibility: what the user directory knows about the person. The store fills it in, never the voter.
     """
 
     by: str
@@ -391,7 +444,7 @@ class Vote(NamedTuple):
 
 
 class Respond(NamedTuple):
-    """One person's answer to an input or to attention, as JSON."""
+    """Answer an input or an attention request. The other fields are as in `Vote`."""
 
     by: str
     answer: str
@@ -401,7 +454,7 @@ class Respond(NamedTuple):
 
 
 class Delegate(NamedTuple):
-    """One person lets another one answer a request in their place. `request_id` None means the only open one."""
+    """Let the person `to` answer a request on behalf of `by`. If `request_id` is None, only one may be open."""
 
     by: str
     to: str
@@ -411,7 +464,7 @@ class Delegate(NamedTuple):
 
 
 class Reassign(NamedTuple):
-    """An admin, `by`, gives the answer that a request expects of `old` to another person."""
+    """Transfer the right to answer a request from the person `old` to the person `to`. `by` is an admin."""
 
     by: str
     old: str
@@ -422,17 +475,17 @@ class Reassign(NamedTuple):
 
 
 class AddStarters(NamedTuple):
-    """These people asked for the run too: their start had its idempotency key, or joined it."""
+    """Add people to the run's starters, because their start had its idempotency key or joined it under a limit."""
 
     names: tuple[str, ...]
     aliases: tuple[str, ...] = ()
-    """Their other names, which the commit fills in."""
+    """The other names of these people, which the store fills in."""
 
 
 class Deliver(NamedTuple):
-    """A message came for which the code waits; `number` is its row.
+    """Deliver a message to the request that waits for it. `number` is the message's row.
 
-    If it came before the wait, `sent` says when, and after which event of the run.
+    If the message arrived before the wait began, `sent` is its time and the number of the run's last event then.
     """
 
     request_id: str
@@ -451,19 +504,21 @@ class RefuseAnswer(NamedTuple):
 
 
 class TimerDue(NamedTuple):
-    """A timer of the run is due: an expiry, a sleep, a retry, a timeout, a deadline.
+    """Fire all timers of the run that are due: expiries, escalations, sleeps, retry delays, timeouts and deadlines.
 
-    Attributes:
-        ends_cleanup: a cleanup that is out of time is cut off. The caller must report that.
+    With `ends_cleanup`, a cleanup that is out of time is cut off, and the caller must report that.
     """
 
     ends_cleanup: bool = True
 
 
 class WorkerDied(NamedTuple):
-    """The worker that held the run is gone. `last_seen` is the last instant it is known to have worked.
+    """Release a run whose worker, `owner`, is gone.
 
-    If it `was_stopping`, its end was planned: the run is parked, and is not suspected of having caused it.
+    Attributes:
+        last_seen: the last instant at which the worker is known to have worked.
+        request_key: an unused key, for the request that holds the run if too many of its workers have died.
+        was_stopping: the worker was shutting down, so the run is parked and the death does not count against it.
     """
 
     owner: int
@@ -473,9 +528,9 @@ class WorkerDied(NamedTuple):
 
 
 class CorrectClock(NamedTuple):
-    """What the timeout of a parent depends on, and its own row does not show.
+    """Report the facts that a parent's timeout depends on, and that its own row does not show.
 
-    `downtimes` are the periods in which it had no worker, each with its beginning and its end.
+    `downtimes` has the beginning and the end of each period in which the run had no worker.
     """
 
     are_children_paused: bool
@@ -483,21 +538,21 @@ class CorrectClock(NamedTuple):
 
 
 class Reconsider(NamedTuple):
-    """Code came that has not tried to go on with a run that no code fitted so far."""
+    """Let a run that is held because no code matched its journal try a new version of the code."""
 
     code: str
 
 
 class WakeForNewCode(NamedTuple):
-    """A parked run has an unread message, for which newer code may wait."""
+    """Wake a parked run that has an unread message, because newer code may wait for that message."""
 
 
 BY_NEW_CODE = '{"by":"code"}'
-"""The value of its event."""
+"""The value of the ``run.woken`` event that `WakeForNewCode` adds."""
 
 
 class QueueStep(NamedTuple):
-    """A try of a step has to wait for its limit. `until` is the end of a pause."""
+    """Record that a try of a step waits for the limit named `limit`. `until` is the end of that limit's pause."""
 
     epoch: int
     position: str
@@ -508,18 +563,18 @@ class QueueStep(NamedTuple):
 
 
 class WakeStep(NamedTuple):
-    """It is the turn of a step that waits for its limit, so it may ask again."""
+    """Wake the run because it is the turn of a step that waits for its limit. The step then asks for a slot again."""
 
     position: str
     step: str
 
 
 class WakeRollback(NamedTuple):
-    """The work about which a rollback has asked a person may have ended."""
+    """Wake a run whose rollback has asked a person about unfinished work, because that work may have ended."""
 
 
 class ChildChanged(NamedTuple):
-    """A child run moved between the categories ``moving``, ``waiting`` and ``ended``; "" before it existed."""
+    """Notify a parent that a child has changed its category: ``moving``, ``waiting``, ``ended``, or "" if it is new."""
 
     child_id: str
     position: str
@@ -529,7 +584,7 @@ class ChildChanged(NamedTuple):
 
 
 class ChildSpent(NamedTuple):
-    """A child run, or one below it, has spent ``usd`` and ``tokens``."""
+    """Add what a child run or one of its descendants has `spent` (``usd`` and ``tokens``) to the parent's total."""
 
     child_id: str
     position: str
@@ -537,7 +592,7 @@ class ChildSpent(NamedTuple):
 
 
 class Note(NamedTuple):
-    """Something to tell, allowed on a final run too: ``callback.error``, a late result, what a late step spent."""
+    """Append one event without a claim, even to a final run: for example ``callback.error``, or a late result."""
 
     type: str
     value: str | None = None
@@ -546,10 +601,9 @@ class Note(NamedTuple):
 
 
 class TakeOver(NamedTuple):
-    """A new run takes over part of another's journal (retry, fork).
+    """Copy entries from the journal of another run into its retry or fork, which must not have begun.
 
-    Those at the positions in `offered` have no place in it: their outcomes are given to code that asks for the same.
-    Those in `forgotten` are done again. `code` made the records of both, if that is known.
+    `code` is the version of the code that recorded the `offered` and `forgotten` operations, if that is known.
     """
 
     entries: tuple[Entry, ...] = ()
@@ -559,7 +613,10 @@ class TakeOver(NamedTuple):
 
 
 class Continue(NamedTuple):
-    """A new run is made from this one, by ``retry`` or ``fork``. `again`: a retry although there was one before."""
+    """Record that the run with the id `successor` is a ``retry`` or a ``fork`` of this run, as `kind` says.
+
+    A second retry of the same run is rejected unless `again` is true.
+    """
 
     kind: str
     successor: str
@@ -567,7 +624,7 @@ class Continue(NamedTuple):
 
 
 class ForgetSuccessor(NamedTuple):
-    """The run that was made from this one is deleted."""
+    """Record that the retry or fork of this run has been deleted."""
 
 
 AttemptCommand = (
@@ -627,9 +684,9 @@ Command = (
 
 
 class RetryRun(NamedTuple):
-    """A person's retry in a bulk action. It is decided as `Continue`, and the `Start` of the new run.
+    """Retry a run in a bulk action. `decide` never sees this: the engine turns it into a `Continue` and a `Start`.
 
-    `again` holds for all runs. `again_for` names single ones, and is not sent to a server.
+    `again` allows a second retry of every run. `again_for` allows it for the named runs, and is not sent to a server.
     """
 
     by: str
@@ -638,4 +695,4 @@ class RetryRun(NamedTuple):
 
 
 Steering = Cancel | Pause | Resume | RetryRun | RetryNow
-"""What can be done to many runs at once."""
+"""The commands that a bulk action can apply to many runs at once."""

@@ -221,7 +221,7 @@ def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_conf
 def _close_for_cancel(transition: Transition, hold: RequestState | None) -> None:
     """Close the open requests, except for a hold that stays, and those of a rollback, which outlasts the cancel."""
     kept = [request for request in transition.state.requests if request is hold or is_undo_request(request)]
-    transition.close_open_requests(but=kept)
+    transition.close_open_requests(keep=kept)
 
 
 def cancel_for_children(state: RunState) -> Cancel:

@@ -1,4 +1,8 @@
-"""What is stored about a run and about a request: flat, immutable, one field a column."""
+"""The stored state of a run and of its requests, and the `Decision` that a command produces.
+
+Each field of `RunState` and `RequestState` is the column of that name in the tables ``runs`` and ``requests``, so
+renaming or adding one needs a migration. Instants are microseconds since 1970 UTC, and structured values are JSON text.
+"""
 
 from __future__ import annotations
 
@@ -13,17 +17,36 @@ from osprotocol.protocol.run import RunStatus
 
 
 class RequestState(NamedTuple):
-    """One durable question. Instants are microseconds.
+    """A request: a durable question to people, or a wait for a message.
 
-    `position` is where the code asked; None for a gate from outside and for attention that concerns the whole run.
-    A request without a position holds the run: nothing of it starts until it is decided. With a `topic` no person is
-    asked: the code waits for a message from outside.
-    An approval has an `answer` while people vote on something else than its `payload`.
-
-    `at_sign` says what an approver such as ``@ann`` is: a ``group``; a ``person``, in requests of the first release,
-    which had no groups; or ``either``, in later requests of its runs, whose code may or may not have been updated.
-
-    `is_from_interrupt` says whether a graph's ``interrupt()`` asks. It is None if a release up to 0.4.0 wrote the row.
+    Attributes:
+        key: the key of its row.
+        id: its public id: the run's id, a hyphen, and the number of the event that opened it.
+        run: the key of its run.
+        kind: ``approval``, ``input``, ``message``, or ``attention`` (the engine needs the decision of an operator).
+        position: where the code asked. It is None for a gate (a request that was opened from outside the code), for a
+            question about the budget, and for attention that concerns the whole run. Such a request holds the run:
+            nothing of the run starts until the request is closed.
+        status: ``open``, ``approved``, ``rejected``, ``answered``, ``expired`` or ``cancelled``.
+        payload: JSON of what the request is about.
+        digest: a digest of what people are shown. With `revision`, it identifies the version that a vote is for.
+        revision: starts at 1, and grows when the payload is edited or the request is reopened.
+        schema: the JSON Schema of the answer; for an approval, of an edited payload, and None if edits are not allowed.
+        approvers: a JSON list of the people and groups who may answer; empty if anyone may.
+        required: how many approvals approve the request.
+        threshold: how many rejections reject it.
+        auto_approve: an approval that expires counts as approved.
+        on_reject: ``cancel`` if the rejection of a gate cancels the run.
+        responses: a JSON list of the votes or answers so far.
+        answer: JSON of the answer. For an approval, it is the edited payload on which people vote instead of `payload`.
+        message: notes for the people who answer; see `notices.py`.
+        topic: the name and key of the message for which the code waits; None if people are asked.
+        channels: a JSON list of the further channels, such as ``mcp``, through which votes are accepted.
+        rules: JSON of the exclusions, delegations and escalation; see `rules.py`.
+        at_sign: what an approver such as ``@ann`` is: a ``group``; a ``person``, in requests of the first release,
+            which had no groups; or ``either``, in later requests of that release's runs, whose code may or may not have
+            been updated.
+        is_from_interrupt: whether a graph's ``interrupt()`` asks. It is None if a release up to 0.4.0 wrote the row.
     """
 
     key: int
@@ -60,57 +83,77 @@ class RequestState(NamedTuple):
 
     @property
     def holds(self) -> bool:
+        """Whether the request keeps everything of its run from starting."""
         return self.position is None and self.status == "open"
 
 
 @dataclass
 class RunState:
-    """One run. Instants are microseconds since 1970 UTC, 0 and None both mean "not".
+    """The state of one run. In a field for an instant, 0 and None both mean that it is not set.
 
-    What a decision gave is never changed: the next one works on a copy.
+    Treat an instance as immutable once a decision has returned it: the next decision works on a copy. Derived fields
+    are computed by `Transition.decision`, and no command needs to set them.
 
     Attributes:
-        epoch: grows with each claim and each forced end; a write that names an older one is refused.
-        owner: key of the worker that holds it.
-        event: number of its last event.
-        executing: code or a step of it executes now.
-        wake: number of the event that gave its code something to do and that no attempt has taken up yet.
-        ready_at: its place in the workers' queue, as an instant; None when there is nothing to claim. Derived.
-        due_at: when a timer of it is due next. Derived.
-        wake_at: when a sleep of the parked code ends; before the first attempt, when the run is to begin.
-        retry_at: when the next attempt begins; before the first, when the rate of its line allows the next start.
-        active_us, active_since: the attempt's time on the active clock, and since when it runs.
+        key: the key of its row. Users see only `id`.
+        status: derived.
+        attempt: the number of the current attempt; 0 before the first claim.
+        epoch: grows with each claim and each forced end. A write that names an older epoch is rejected.
+        owner: the key of the worker that has claimed the run.
+        event: the number of its last event.
+        executing: its code or one of its steps is executing now.
+        wake: the number of an event that gave its code something to do and that no attempt has processed yet; else 0.
+        ready_at: its sort key in the workers' queue, as an instant; None if it cannot be claimed. Derived.
+        due_at: when its next timer is due. Derived.
+        wake_at: when a sleep of the parked code ends; before the first attempt, the time of a delayed start.
+        retry_at: when the next attempt begins; before the first attempt, when its rate limit allows the next start.
+        active_us, active_since: the attempt's time on the active clock so far, and since when that clock has been
+        running.
         attempt_at: when the current attempt began; None between attempts.
-        paused_us: how long it has been paused in all; what sleeps are prolonged by.
-        cancel: ``none``, ``asked`` (its before_cancel is yet to judge) or ``cancelling``.
-        judged: its code or its starter has a before_cancel.
-        deaths: workers in a row that died while it executed.
-        open_requests: how many of its requests are open; those are loaded into `requests`, beside the last that closed.
-        successor: id of the run that was made from it last, by retry or fork; "" if that one was deleted.
+        timed_out: the timeout of the current attempt has been recorded.
+        pause_at, pause_settled_at: when a pause was requested, and when it took effect because the run stopped
+        executing.
+        paused_us: the total duration of its finished pauses, by which sleeps are extended.
+        cancel: ``none``, ``asked`` (``before_cancel`` may still veto the cancel) or ``cancelling``.
+        cancel_deadline: when the cleanup after a cancel is cut off; None while that time does not count.
+        judged: its workflow or its start has a ``before_cancel`` callback.
+        deaths: how many workers in a row have died while they executed it.
+        parent, parent_id, position, depth: for a child run, the key and id of its parent, its position in the parent's
+        code, and how many ancestors it has.
+        children_moving, children_waiting: how many of its unfinished children are not ``awaiting``, and how many are.
+        open_requests: how many of its requests are open.
+        policy: JSON of its options and of what it has spent; see `policy.py`.
         labels: the text of its `RunLabels`, which include its title.
-        line: what it shares a limit with. It begins when it has a place there, and then keeps it.
-        placed_at: when it got its place; once it has begun, when it began. A rate counts it from then.
-        head_start: by how much longer it counts as waiting than it has, in microseconds.
-        chapter: number of the event with which its chapter began. Replay reads from there on.
-        limit_source: `OWN_LIMIT`, or a digest of the code that put it in its line. None without a limit, and in
-            runs that a release stored.
-        when_full: ``cancel`` or ``replace`` of a start in the caller's transaction, which applies after the commit.
+        origin: for a retry or fork, JSON that names the run from which it was made.
+        successor: the id of its latest retry or fork; "" if that run was deleted.
+        seed: what its random values derive from: its id, or the seed of the run from which it was made.
+        error: JSON of why it failed, or of why its cleanup did not finish.
+        started_at: when a worker first claimed it.
+        line: the name of the queue of its limit. It begins once it has a slot there, and keeps the slot until it ends.
+        placed_at: when it got its slot; once it has begun, when it began. A rate limit counts it from then.
+        head_start: it is queued as if it had waited this many microseconds longer.
+        chapter: the number of the event with which its current chapter began. Replay reads from there on.
+        limit_source: `OWN_LIMIT`, or a digest of the code that chose its `line`. It is None without a limit, and in
+            runs that an earlier release stored.
+        when_full: ``cancel`` or ``replace`` for a start in the caller's transaction, where it applies after the commit.
         trace_context: the parent of its spans, or the cause of a trace that has not begun; see `_tracing.contexts`.
-        format: what a worker must know to execute it; see `formats`. It only grows.
-        abandoned_step: the step whose abandoned thread keeps its slot under a limit.
-        queue: the queue that its start chose; None for that of its workflow, which the code of the workers names.
+        format: the format that a worker must know to execute it; see `formats.py`. It only grows.
+        abandoned_step: the step whose abandoned thread keeps the run's slot under a limit.
+        queue: the queue of workers that its start chose; None for the queue that the workers' code declares.
         expires_at: it is cancelled unless it has begun before then.
         keep_us: how long after its end workers delete it.
-        retrying: its last failed try, until it gets past that; see `retries`.
-        started_in: id of the run whose code, step or callback started it. The deletion of that run changes the column.
+        retrying: its last failed try, until it gets past that failure; see `retries.py`.
+        started_in: the id of the run whose code, step or callback started it. Deleting that run changes the column.
         has_declared_timeout: its timeout is from its workflow's decorator. Releases up to 0.4.0 do not record that.
-        has_timed_ancestor: a run above it has a timeout on the active clock.
-        children_paused_at: since when all its moving children are paused, if a timeout depends on that.
-        active_periods: JSON of the periods in `active_us` that may turn out to be downtime; see `active_clock`.
-        start_functions: JSON of the names of the deciding functions that its start gave, such as ``should_retry``.
-        saga: ``open`` inside a block of `ctx.saga`, ``undoing`` while one rolls back. None after the run's end.
-        has_own_cleanup_timeout: its program has set a ``graceful_timeout_ms`` that equals the default. Releases up to
-            0.5.0 do not record that.
+        has_timed_ancestor: an ancestor has a timeout on the active clock.
+        children_paused_at: since when all its moving children have been paused, if a timeout depends on that.
+        active_periods: JSON of the periods in `active_us` that may turn out to be downtime; see `active_clock.py`.
+        start_functions: JSON of the names of the deciding callbacks that its start passed, such as ``should_retry``.
+        saga: ``open`` inside a block of `ctx.saga`, ``undoing`` while a block rolls back. None after the run's end.
+        has_own_cleanup_timeout: its program has explicitly set a ``graceful_timeout_ms`` that equals the default.
+            Releases up to 0.5.0 do not record that.
+        requests: its open requests, and the request that closed last. This is not a column, and must stay the last
+            field.
     """
 
     key: int = 0
@@ -190,16 +233,16 @@ class RunState:
     requests: tuple[RequestState, ...] = ()
 
     def copy(self) -> RunState:
-        """Another one, to be changed."""
-        made = _new(RunState)
-        made.__dict__ = {**self.__dict__}  # 55 attributes in one go
-        return made
+        """Return a shallow copy that the caller may change."""
+        duplicate = _new(RunState)
+        duplicate.__dict__ = {**self.__dict__}  # Copies all attributes at once, without calling `__init__`.
+        return duplicate
 
     def but(self, **fields: Any) -> RunState:
-        """Another one, with other values in some fields."""
-        made = self.copy()
-        made.__dict__.update(fields)
-        return made
+        """Return a copy with other values in the given fields."""
+        changed = self.copy()
+        changed.__dict__.update(fields)
+        return changed
 
     @property
     def is_final(self) -> bool:
@@ -207,47 +250,55 @@ class RunState:
 
     @property
     def is_parked(self) -> bool:
-        """Whether its code waits for something, in no worker."""
+        """Whether the run has begun and waits for something, in no worker and not for a retry."""
         return self.attempt > 0 and not self.wake and self.owner is self.retry_at is self.ended_at is None
 
     @property
     def is_from_first_release(self) -> bool:
-        """Whether the first release started this run, or the run that it is a retry or fork of."""
+        """Whether the first release started this run, or the run of which it is a retry or fork."""
         return len(self.input_digest) == _BARE_DIGEST_CHARACTERS
 
     @property
     def timer_at(self) -> int | None:
-        """As `due_at`, with its expiry and deletion. That column lacks them, because older workers would clear it."""
+        """When the next timer is due, including the run's expiry and its deletion; None if there is no timer.
+
+        The column `due_at` omits those two timers, because older workers would clear it.
+        """
         if self.ended_at is not None:
+            # The double negation rounds up to a multiple of DELETE_EVERY_US.
             return self.keep_us and -(-(self.ended_at + self.keep_us) // DELETE_EVERY_US) * DELETE_EVERY_US
         if self.expires_at is None or self.started_at is not None:
             return self.due_at
         return min(self.expires_at, self.due_at or self.expires_at)
 
     def is_expired(self, now: int) -> bool:
-        """Whether it is too late for the run to begin, and it has yet to be cancelled."""
+        """Return whether the run has missed its `expires_at`, and has yet to be cancelled for that."""
         return self.expires_at is not None and self.expires_at <= now and self.started_at is self.ended_at is None
 
     def is_owned(self, epoch: int) -> bool:
-        """Whether the attempt that claimed the run with that epoch still owns it."""
+        """Return whether the attempt that claimed the run with this epoch still owns the run."""
         return epoch == self.epoch and self.owner is not None
 
     @property
     def is_copied(self) -> bool:
-        """Whether its chapter began in another run, of which it is a retry or fork."""
+        """Whether the current chapter began in another run, of which this run is a retry or fork."""
         return self.origin is not None and self.chapter <= _COPIED
 
     @property
     def root_of_keys(self) -> str:
-        """The run after which the idempotency keys of its steps are named.
+        """The id of the run on which the idempotency keys of this run's steps are based, apart from chapters.
 
-        A retry does what failed: receivers know it by the key that it had. What repeats, as a fork does, has its own.
+        A retry of failed work keeps the keys of its source, so that external services recognize the calls. A run that
+        repeats work on purpose, as a fork does, uses its own id.
         """
         return self.id if self.origin is None else str(decode(self.origin).get("keys", self.id))
 
     @property
     def root_of_chapter(self) -> str | None:
-        """After what random values of a later chapter are named, since its places are those of others; else None."""
+        """The seed of the random values in a later chapter, such as ``RUN@57``; None in the first chapter.
+
+        Each chapter uses the same positions again, so it needs a seed of its own. A copied chapter keeps its source's.
+        """
         if self.chapter == 1:
             return None
         if self.chapter == _COPIED and self.origin is not None:
@@ -256,19 +307,30 @@ class RunState:
 
     @property
     def root_of_steps(self) -> str:
-        """The run, or a later chapter of it, after which the idempotency keys of its steps are named."""
+        """The prefix of the idempotency keys of the run's steps, which have the form ``PREFIX:POSITION``."""
         if self.chapter == _COPIED and self.origin is not None:
             return str(decode(self.origin).get("steps", self.id))
         return self.root_of_chapter or self.root_of_keys
 
     @property
     def length(self) -> int:
-        """How many events its chapter has."""
+        """The number of events in the current chapter."""
         return self.event - self.chapter + 1
 
 
 class Event(NamedTuple):
-    """One record of the journal, numbered in its run. `title` is that of its step: for people, and never compared."""
+    """One record of a run's journal.
+
+    Attributes:
+        number: counts within the run, from 1.
+        status: the run's new status, if it changed with this event.
+        position: the position of the operation. Replay reads the events that have one.
+        name: depends on `type`; for example the name of a step, or the kind of a request.
+        digest: the fingerprint of the call, which replay compares.
+        started_at: when the work began whose outcome this is.
+        value: the event's data, as JSON.
+        title: the title of the step. It is shown to people, and never compared.
+    """
 
     number: int
     at: int
@@ -283,14 +345,23 @@ class Event(NamedTuple):
 
 
 class Followup(NamedTuple):
-    """A command for the parent or for every living child, part of the same transaction."""
+    """A command for the ``parent`` or for all unfinished ``children``, which is decided in the same transaction."""
 
     target: str
     command: Any
 
 
 class Decision(NamedTuple):
-    """What a command changes. `error` is told to the caller after the changes are committed."""
+    """The result of a command, for the store to commit.
+
+    Attributes:
+        state: the run's new state.
+        events: the events to append to its journal.
+        requests: the requests that were opened or changed.
+        followups: the commands for its parent and children.
+        reply: what the caller gets back, such as the request that a vote was for.
+        error: raised to the caller after the changes are committed.
+    """
 
     state: RunState
     events: list[Event]
@@ -301,34 +372,38 @@ class Decision(NamedTuple):
 
 
 RUN_COLUMNS: tuple[str, ...] = tuple(RunState.__annotations__)[:-1]
+"""The columns of ``runs``: all fields of `RunState` but the last, `requests`."""
 _IMMUTABLE = frozenset(
     ("key", "id", "workflow", "version", "judged", "parent", "parent_id", "position", "depth", "labels")
 ) | {"idempotency_key", "input_digest", "origin", "seed", "created_at", "head_start", "when_full"}
 _IMMUTABLE |= {"queue", "expires_at", "keep_us", "started_in"}
 _IMMUTABLE |= {"has_declared_timeout", "has_timed_ancestor", "start_functions", "has_own_cleanup_timeout"}
 MUTABLE_COLUMNS = tuple(column for column in RUN_COLUMNS if column not in _IMMUTABLE)
-"""What a change may leave different."""
+"""The columns that a command may change."""
 REQUEST_COLUMNS: tuple[str, ...] = RequestState._fields
 START_STEP = "start "
-"""With the name of a workflow, the name of the step that records a `ctx.start`. No other step's name has a space."""
+"""The prefix of the step that records a `ctx.start`; the workflow's name follows. No other step's name has a space."""
 OWN_LIMIT = "start"
-"""The source of a limit that was given with the start of a run."""
+"""The `RunState.limit_source` of a run whose limit was passed with its start."""
 DELETE_EVERY_US = 5_000_000
-"""Runs with ``keep`` are deleted together, at multiples of this. Each stays at least as long, for those who wait."""
+"""Runs with ``keep`` are deleted in batches, at multiples of this. Each stays at least this long, for clients that wait
+for it."""
 _new = object.__new__
 made_of = tuple.__new__
-"""Makes a named tuple of all its fields, three times as fast as its class does. For what each command makes."""
+"""Builds a named tuple from all its fields, three times as fast as calling its class. Used where every command
+passes."""
 _BARE_DIGEST_CHARACTERS = 64
-"""Later releases put a prefix before the SHA-256 of the input."""
+"""The length of an input digest of the first release. Later releases put a prefix before the SHA-256."""
 _COPIED = 2
-"""A run that is made from another in a later chapter begins in that one: the event after its start says so."""
+"""The `RunState.chapter` of a retry or fork that begins in a later chapter: its second event is the copied start of
+that chapter."""
 
 
 def reader_of(columns: Sequence[str]) -> Callable[[RunState], tuple[Any, ...]]:
-    """A function that gives some columns of a run."""
+    """Return a function that reads the given columns from a `RunState`, as a tuple."""
     read = itemgetter(*columns)
     return lambda state: read(state.__dict__)
 
 
 row_of = reader_of(RUN_COLUMNS)
-"""A run as a row of ``runs``."""
+"""Returns the values of a run's row in ``runs``, in the order of `RUN_COLUMNS`."""

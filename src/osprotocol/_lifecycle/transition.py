@@ -1,4 +1,10 @@
-"""The state transition of one command: collects field changes and events, then derives the rest in one step."""
+"""`Transition`, the builder of the `Decision` for one command.
+
+The handler of a command only changes facts, such as an open request, a pause or the owner, and emits events.
+`Transition.decision` then derives the status, whether a worker may claim the run (`ready_at`) and its next timer
+(`due_at`), so that these cannot contradict the facts. In this module, a run is *held* if a pause or an open request
+without a position keeps it from starting anything.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +23,7 @@ from osprotocol.errors import FencedError, InvalidTransitionError
 from osprotocol.protocol.run import RunStatus
 
 _ANSWERS = ("request.closed", "child.ended", "step.woken")
+"""The events that end a wait. A run that they wake is claimed before newer runs."""
 
 
 def child_category(state: RunState | None) -> str:
@@ -29,7 +36,14 @@ def child_category(state: RunState | None) -> str:
 
 
 class Transition:
-    """Builds one command's changes to one run."""
+    """Collects the changes that one command makes to one run.
+
+    Attributes:
+        state: a copy of the run's state, which handlers change in place. Its `event` lags behind until `decision`.
+        now: the time of the command.
+        before: the unchanged state; None for a new run.
+        events, requests, followups, reply, error: become the fields of the `Decision`.
+    """
 
     __slots__ = ("before", "error", "events", "followups", "now", "reply", "requests", "state")
 
@@ -49,7 +63,7 @@ class Transition:
 
     @property
     def milestone_at(self) -> int:
-        """The instant to record for a claim or the end of the run: never before it was created, or started.
+        """The instant to record for a claim or for the run's end: `now`, but never before its creation or start.
 
         On PostgreSQL, a transaction can find a run that is newer than its own `now`. Clocks also differ, and are set
         back. Timers follow the clock, so they count from `now`.
@@ -58,6 +72,7 @@ class Transition:
         return self.now if self.now > earliest else earliest
 
     def set(self, **fields: Any) -> None:
+        """Assign fields of the run's state."""
         state = self.state
         for name, value in fields.items():
             setattr(state, name, value)
@@ -74,7 +89,11 @@ class Transition:
         digest: str | None = None,
         at: int | None = None,
     ) -> int:
-        """Append an event and return its number. `value` is plain data; `text` is already JSON."""
+        """Append an event and return its number.
+
+        Pass the event's data either as `value`, which is encoded, or as `text`, which is JSON already. The other
+        arguments are the fields of `Event`; `at` defaults to now.
+        """
         number = self.state.event + len(self.events) + 1
         if value is not None:
             text = encode(value)
@@ -83,19 +102,19 @@ class Transition:
         return number
 
     def follow(self, target: str, command: Any) -> None:
-        """Queue a follow-up command for the parent or the children."""
+        """Add a follow-up command for the `target`, which is ``parent`` or ``children``."""
         self.followups = [*self.followups, Followup(target, command)]
 
     def put(self, request: RequestState) -> None:
         """Store a request's new state. A closed one stays loaded for its waiter until another request changes."""
-        self.requests = [known for known in self.requests if known.key != request.key] + [request]
-        others = [known for known in self.state.requests if known.is_open and known.key != request.key]
+        self.requests = [changed for changed in self.requests if changed.key != request.key] + [request]
+        others = [loaded for loaded in self.state.requests if loaded.is_open and loaded.key != request.key]
         self.set(requests=(*others, request), open_requests=len(others) + request.is_open)
 
-    def close_open_requests(self, position: str | None = None, *, but: Sequence[RequestState] = ()) -> None:
-        """Cancel all open requests, or only those at `position`."""
+    def close_open_requests(self, position: str | None = None, *, keep: Sequence[RequestState] = ()) -> None:
+        """Cancel the open requests, or only those at `position`, except for the requests in `keep`."""
         for request in self.state.requests:
-            if request.is_open and position in (None, request.position) and request not in but:
+            if request.is_open and position in (None, request.position) and request not in keep:
                 self.put(request._replace(status="cancelled", closed_at=self.now))
                 data = {"requestId": request.id, "outcome": "cancelled"}
                 self.emit("request.closed", data, request.position, request.kind)
@@ -105,13 +124,18 @@ class Transition:
         self.state.wake = number
 
     def require_format(self, format: int) -> None:
-        """Keep the workers that do not know a format from the run."""
+        """Raise the run's format if it is lower, so that workers that do not know `format` leave the run alone."""
         if format > self.state.format:
             self.set(format=format)
             self.emit("run.format-raised", {"format": format})
 
     def rejection(self, command: str, advice: str = "") -> InvalidTransitionError:
-        """Return the error for a command that the run's status does not allow."""
+        """Return the error for a command that the run's status does not allow.
+
+        Args:
+            command: what was attempted, as a verb for the message, such as "pause".
+            advice: an explanation to add to the message.
+        """
         status = "cancelling" if self.state.cancel == "cancelling" else self.state.status.value
         return InvalidTransitionError(self.state.id, command, status, advice)
 
@@ -142,7 +166,10 @@ class Transition:
     def end(
         self, status: RunStatus, type: str, value: Any, *, text: str | None = None, error: str | None = None
     ) -> None:
-        """Make the run final: close its open requests and cancel its unfinished children."""
+        """Make the run final: emit its last event, close its open requests and cancel its unfinished children.
+
+        `type`, `value` and `text` describe that event, as for `emit`. `error` is JSON for `RunState.error`.
+        """
         state = self.state
         if state.open_requests:
             self.close_open_requests()
@@ -150,12 +177,13 @@ class Transition:
         if state.children_moving or state.children_waiting:
             reason = f"the parent run ended {status.value}"
             self.follow("children", Cancel(f"run:{state.id}", reason, None, following=True))
+        # The attempt may still be executing, so its epoch ends with the run.
         if state.executing and status is RunStatus.CANCELLED:
             state.epoch += 1
         state.status = status
         state.ended_at = self.milestone_at
         state.owner = state.retry_at = state.retrying = None
-        if state.attempt:  # otherwise it is the scheduled start, which a retry keeps
+        if state.attempt:  # Before the first attempt, `wake_at` is a delayed start, which a retry keeps.
             state.wake_at = None
         state.executing = False
         state.requests = ()
@@ -167,6 +195,7 @@ class Transition:
 
     def decision(self) -> Decision:
         """Compute the derived fields and return the decision."""
+        # The row of a final run never changes without an event.
         if not self.events and self.before is not None and self.before.is_final:
             return Decision(self.before, [], [], [], self.reply, self.error)
         state = self.state
@@ -186,23 +215,24 @@ class Transition:
         state = self.state
         if state.pause_at is not None:
             self._settle_pause()
-        held = hold_on(state) in STORED_HOLDS
+        is_held = hold_on(state) in STORED_HOLDS
         is_in_memory = state.owner is not None
-        if is_in_memory and state.wake and not held:
-            state.executing = True  # its attempt continues without sending a command
+        if is_in_memory and state.wake and not is_held:
+            state.executing = True  # The attempt in memory continues without sending a command.
 
-        status = _status(state, held)
+        status = _status(state, is_held)
         if status is not state.status:
             self._record_status(status)
         update_active_clock(state, self.before, status, self.now)
         state.status = status
 
-        if is_in_memory or not _is_ready(state, held):
+        if is_in_memory or not _is_ready(state, is_held):
             state.ready_at = None
         elif not state.ready_at:
-            # The microsecond puts it before the rest of its batch, and tells the metrics that it has not waited since.
+            # An answered run is queued by its creation time. One microsecond less puts it before the runs that were
+            # created with it, and shows the metrics that this is not when its wait began.
             state.ready_at = (state.created_at - 1 if self._is_answered() else self.now) - state.head_start
-        state.due_at = _due_at(state, held)
+        state.due_at = _due_at(state, is_held)
 
     def _settle_pause(self) -> None:
         """Let a requested pause take effect once the run has stopped executing."""
@@ -214,7 +244,7 @@ class Transition:
             self.emit("run.pause-settled")
 
     def _is_answered(self) -> bool:
-        """Return whether an answer, a child or a step's turn makes the run ready, which then goes before newer runs."""
+        """Return whether an answer, a child's end or a step's turn under a limit is what has made the run ready."""
         state = self.state
         return any(
             (event.type in _ANSWERS and (event.number == state.wake or not state.attempt))
@@ -230,35 +260,44 @@ class Transition:
         self.events[-1] = made_of(Event, (last.number, last.at, last.type, status, *last[4:]))
 
     def _notify_parent(self, state: RunState) -> None:
+        """Add a `ChildChanged` for the parent if the run's `child_category` has changed."""
         before, after = child_category(self.before), child_category(state)
         if before != after:
             command = ChildChanged(state.id, state.position or "", before, after, state.cancel == "cancelling")
             self.follow("parent", command)
 
 
-def _status(state: RunState, held: bool) -> RunStatus:
+def _status(state: RunState, is_held: bool) -> RunStatus:
+    """Return the status of a run that has not ended.
+
+    It is ``awaiting`` only if nothing of the run can move, and a request, a pause or an awaiting child is the reason. A
+    run that merely sleeps is ``in-progress``.
+    """
     if state.attempt == 0:
         return RunStatus.PENDING
     is_cleaning_up = state.cancel == "cancelling" and not state.open_requests
-    if state.executing or is_cleaning_up or (state.wake and not held) or state.children_moving:
+    if state.executing or is_cleaning_up or (state.wake and not is_held) or state.children_moving:
         return RunStatus.IN_PROGRESS
     if state.open_requests or state.pause_settled_at is not None or state.children_waiting:
         return RunStatus.AWAITING
     return RunStatus.IN_PROGRESS
 
 
-def _is_ready(state: RunState, held: bool) -> bool:
+def _is_ready(state: RunState, is_held: bool) -> bool:
     """Return whether a worker may claim a run that has not ended and has no owner."""
+    # A cancel needs a worker even if the run is held: for the cleanup, or to call before_cancel.
     if (state.cancel == "cancelling" and not state.open_requests) or (state.cancel == "asked" and not state.retry_at):
         return True
     if state.attempt == 0:
-        return not held and state.wake_at is None and (state.line is None or state.placed_at is not None)
+        # A new run also waits for its delayed start, and for a slot if it has a limit.
+        return not is_held and state.wake_at is None and (state.line is None or state.placed_at is not None)
     # An answer or a child's end does not shorten the delay before a retry.
-    return not held and state.retry_at is None and state.wake > 0
+    return not is_held and state.retry_at is None and state.wake > 0
 
 
 def timeout_at(state: RunState) -> int | None:
-    """Return when the attempt times out, if its state does not change."""
+    """Return when the attempt times out if its state does not change; None if no timeout is counting down."""
+    # The default policy has no timeout, and needs no parsing.
     if state.policy == "{}":
         return None
     policy = parse_policy(state.policy)
@@ -273,12 +312,12 @@ def timeout_at(state: RunState) -> int | None:
 
 def is_out_of_time(state: RunState, now: int) -> bool:
     """Return whether a timeout that ends the attempt has passed, and is not recorded yet."""
-    due = timeout_at(state)
-    return due is not None and due <= now and parse_policy(state.policy).on_timeout != "continue"
+    deadline = timeout_at(state)
+    return deadline is not None and deadline <= now and parse_policy(state.policy).on_timeout != "continue"
 
 
 def timeout_left(state: RunState) -> int | None:
-    """Return the attempt's remaining timeout in microseconds while its clock is stopped; None while it runs."""
+    """Return the microseconds left of the attempt's timeout while its active clock is stopped; otherwise None."""
     policy = parse_policy(state.policy)
     if policy.timeout_ms is None or state.timed_out or state.attempt_at is None or state.is_final:
         return None
@@ -287,18 +326,19 @@ def timeout_left(state: RunState) -> int | None:
     return max(0, policy.timeout_ms * US_PER_MS - state.active_us)
 
 
-def _due_at(state: RunState, held: bool) -> int | None:
-    """Return when the next timer of an unfinished run is due."""
-    timeout = None
-    if not (state.owner is None and (state.wake or held)):
-        timeout = timeout_at(state)
-    is_moving = state.pause_settled_at is None
-    retry_at = state.retry_at if is_moving else None
-    wake_at = state.wake_at if is_moving and state.owner is None and not state.wake else None
-    cancel_at = None if state.owner is None else state.cancel_deadline
-    if not state.open_requests and timeout is retry_at is wake_at is cancel_at is None:
+def _due_at(state: RunState, is_held: bool) -> int | None:
+    """Return when the next timer of an unfinished run is due; None if it has no timer."""
+    times_out_at = None
+    # A timeout only wakes a parked run, which is pointless if the run is already woken or is held.
+    if not (state.owner is None and (state.wake or is_held)):
+        times_out_at = timeout_at(state)
+    is_unpaused = state.pause_settled_at is None
+    retry_at = state.retry_at if is_unpaused else None
+    wake_at = state.wake_at if is_unpaused and state.owner is None and not state.wake else None
+    cleanup_deadline = None if state.owner is None else state.cancel_deadline
+    if not state.open_requests and times_out_at is retry_at is wake_at is cleanup_deadline is None:
         return None
-    due = [request.expires_at for request in state.requests if request.is_open]
-    due += [escalates_at(request.rules) for request in state.requests if request.is_open]
-    due += [timeout, retry_at, wake_at, cancel_at]
-    return min([at for at in due if at is not None], default=None)
+    instants = [request.expires_at for request in state.requests if request.is_open]
+    instants += [escalates_at(request.rules) for request in state.requests if request.is_open]
+    instants += [times_out_at, retry_at, wake_at, cleanup_deadline]
+    return min([at for at in instants if at is not None], default=None)
