@@ -1,7 +1,7 @@
 """May this begin? `hold_on` answers for admission under a limit, for a claim, and for the start of a step.
 
 A run's pause or gate reaches its descendants as a stored pause, so each run's own state has the answer. Pauses of
-queues and workflows change no run: `Pauses.over` finds them, for a run and its ancestors.
+queues and workflows change no run: `Pauses.find_paused` finds them, for a run and its ancestors.
 """
 
 from __future__ import annotations

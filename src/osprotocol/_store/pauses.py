@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from itertools import chain
+from typing import NamedTuple
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._lifecycle.holds import ancestors
@@ -16,14 +17,38 @@ from osprotocol.engine import Acting
 from osprotocol.protocol._pauses import PauseKind
 
 CONFIRMED = " pauses"
-"""The key of the `Pauses.version` that a worker obeys, in its column ``accepts``. No workflow has this name."""
+"""The key under which a worker stores the `Pauses.version` that it obeys, in the JSON object of its column ``accepts``.
+
+The other keys there are names of workflows, and the leading space keeps this one apart. Older releases read it too."""
 
 
-class Pauses(dict[tuple[PauseKind, str], tuple[int, str, str | None]]):
-    """When, by whom and why each queue or workflow was paused, from the result of the query ``pauses``."""
+class Pause(NamedTuple):
+    """A paused queue or workflow. It is stored as a JSON array of these fields, in this order."""
+
+    kind: PauseKind
+    name: str  # of the queue or workflow
+    paused_at: int
+    paused_by: str
+    reason: str | None
+
+
+class PausedRun(NamedTuple):
+    """A run whose own queue or workflow is paused. The pause also holds the run's descendants."""
+
+    run: RunState
+    pause: Pause
+
+
+class Pauses(dict[tuple[PauseKind, str], Pause]):
+    """All pauses, by kind and name. Empty if nothing is paused.
+
+    Attributes:
+        text: the stored JSON, as the query ``pauses`` returns it; None if the setting does not exist.
+    """
 
     def __init__(self, text: str | None = None) -> None:
-        super().__init__(((kind, name), (at, by, reason)) for kind, name, at, by, reason in decode(text or "[]"))
+        pauses = map(Pause._make, decode(text or "[]"))
+        super().__init__(((pause.kind, pause.name), pause) for pause in pauses)
         self.text = text
 
     @property
@@ -31,27 +56,35 @@ class Pauses(dict[tuple[PauseKind, str], tuple[int, str, str | None]]):
         """Identifies this set of pauses; None if it is empty."""
         return digest(self.text.encode()) if self and self.text else None
 
-    def holding(self, workflow: str, queue: str) -> tuple[PauseKind, str] | None:
-        """Return the kind and name of a pause that holds a workflow's runs in a queue."""
-        if ("workflow", workflow) in self:
-            return "workflow", workflow
-        return ("queue", queue) if ("queue", queue) in self else None
+    def holding(self, workflow: str, queue: str) -> Pause | None:
+        """Return the pause that holds a workflow's runs in a queue: the workflow's, else the queue's, else None."""
+        return self.get(("workflow", workflow)) or self.get(("queue", queue))
 
-    def over(
-        self, run: RunState, load: Callable[[int], RunState | None], declared: Callable[[str], str | None]
-    ) -> tuple[RunState, PauseKind, str] | None:
-        """Return the run or its nearest ancestor that a pause holds, with the kind and name of that pause.
+    def find_paused(
+        self, run: RunState, load: Callable[[int], RunState | None], declared_queue: Callable[[str], str | None]
+    ) -> PausedRun | None:
+        """Return the run or its nearest ancestor whose queue or workflow is paused; None if no pause holds the run.
 
-        `declared` returns the queue that the code of the workers gives a workflow, if that is known.
+        Args:
+            run: the run to begin with.
+            load: returns the run with a key.
+            declared_queue: returns the queue that the code of the workers gives a workflow, if that is known.
         """
-        for one in chain((run,), ancestors(run, load)) if self else ():
-            queue = one.queue or declared(one.workflow) or RunLabels.parse_or_empty(one.labels).declared_queue
-            if pause := self.holding(one.workflow, queue or DEFAULT_QUEUE):
-                return one, *pause
+        if not self:
+            return None  # without loading any ancestor
+        for candidate in chain((run,), ancestors(run, load)):
+            queue = (
+                candidate.queue
+                or declared_queue(candidate.workflow)
+                or RunLabels.parse_or_empty(candidate.labels).declared_queue
+                or DEFAULT_QUEUE
+            )
+            if pause := self.holding(candidate.workflow, queue):
+                return PausedRun(candidate, pause)
         return None
 
-    def others(self, kind: PauseKind, names: Iterable[str]) -> list[str]:
-        """Return the names that are not paused."""
+    def unpaused(self, kind: PauseKind, names: Iterable[str]) -> list[str]:
+        """Return the names of those of some queues or workflows that are not paused."""
         return [name for name in names if (kind, name) not in self]
 
 
@@ -65,11 +98,11 @@ def store_pause(
     if ((kind, name) in pauses) == paused:
         return False
     if paused:
-        pauses[kind, name] = transaction.now, by, reason
+        pauses[kind, name] = Pause(kind, name, transaction.now, by, reason)
     else:
         del pauses[kind, name]
     transaction.paused_runs = None
     detail = {kind: name, "reason": reason} if reason else {kind: name}
     transaction.audit(f"{kind}.{'pause' if paused else 'resume'}", who, None, detail, by=by)
-    transaction.execute("put_pauses", encode([[*key, *facts] for key, facts in sorted(pauses.items())]))
+    transaction.execute("put_pauses", encode([list(pause) for pause in sorted(pauses.values())]))
     return True

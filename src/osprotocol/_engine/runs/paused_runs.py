@@ -32,15 +32,15 @@ class PausedRuns:
 
     def skips(self, transaction: Transaction, run: RunState) -> bool:
         """Return whether a run is paused. If it is, the resume is certain to find it."""
-        found = self.pauses.over(run, transaction.state_if_any, self._queues.get)
-        if found and not self.lanes:
+        paused = self.pauses.find_paused(run, transaction.state_if_any, self._queues.get)
+        if paused and not self.lanes:
             transaction.lock(PAUSES)
             self.pauses = Pauses(scalar(transaction.rows("find_setting", PAUSES)))
-            if found := self.pauses.over(run, transaction.state_if_any, self._queues.get):
+            if paused := self.pauses.find_paused(run, transaction.state_if_any, self._queues.get):
                 transaction.execute("put_setting", _SKIPPED, self.pauses.version)
-        if found:
-            self.lanes.add(" ".join(filter(None, (found[0].workflow, found[0].queue))))
-        return found is not None
+        if paused:
+            self.lanes.add(" ".join(filter(None, (paused.run.workflow, paused.run.queue))))
+        return paused is not None
 
 
 def paused_runs(transaction: Transaction) -> PausedRuns:

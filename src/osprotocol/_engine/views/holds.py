@@ -19,10 +19,10 @@ WITHOUT_NAME = "it waits for a run of another workflow, which is paused or needs
 
 def describe_queue_pause(reader: Reader, state: RunState) -> str | None:
     """Return which paused queue or workflow holds a run, if one does."""
-    if (found := pause_of(reader, state)) is None:
+    if (paused := pause_of(reader, state)) is None:
         return None
-    paused, kind, name = found
-    return describe_pause(kind, name) + ("" if paused is state else f". It holds a parent: 'osp show {paused.id}'")
+    text = describe_pause(paused.pause.kind, paused.pause.name)
+    return text if paused.run is state else f"{text}. It holds a parent: 'osp show {paused.run.id}'"
 
 
 def describe_held_slots(reader: Reader, state: RunState) -> str | None:
@@ -54,8 +54,8 @@ def _why_held(reader: Reader, run: RunState) -> str | None:
     if needs_attention or hold_on(run) == "request":
         what = "is cancelling, and its cleanup needs" if run.cancel == "cancelling" else "needs"
         return f"run {run.id} {what} {'attention' if needs_attention else 'an answer'}; see 'osp show {run.id}'"
-    if (found := pause_of(reader, run)) is not None:
-        return f"{describe_pause(*found[1:])}, or see 'osp show {found[0].id}'"
+    if (paused := pause_of(reader, run)) is not None:
+        return f"{describe_pause(paused.pause.kind, paused.pause.name)}, or see 'osp show {paused.run.id}'"
     if (run.children_moving or run.children_waiting) and not (run.wake or run.wake_at or run.cancel != "none"):
         return _why_all_wait(reader, [key for (key,) in reader.rows_for_display("awaited_children", (run.key,))])
     return None

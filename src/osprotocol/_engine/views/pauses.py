@@ -7,7 +7,7 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.versions import Peer, declared_queues, definitions_in, known_in, queues_in
 from osprotocol._store.interface import Reader
-from osprotocol._store.pauses import Pauses
+from osprotocol._store.pauses import PausedRun, Pauses
 from osprotocol._store.queries import scalar
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 
@@ -20,14 +20,21 @@ def stored_pauses(reader: Reader) -> Pauses:
 def read_pauses(reader: Reader) -> list[PauseInfo]:
     """Return the paused queues, then the paused workflows, each by name."""
     found = []
-    for (kind, name), (at, by, reason) in stored_pauses(reader).items():
+    for pause in stored_pauses(reader).values():
         warnings = tuple(
             f"worker {worker_name(reader, peer)} has an older osprotocol and ignores this pause; stop or upgrade it"
-            for peer in workers_of(reader, kind, name)
+            for peer in workers_of(reader, pause.kind, pause.name)
             if peer.format == FIRST_FORMAT
         )
         found.append(
-            PauseInfo(kind=kind, name=name, paused_at=to_datetime(at), paused_by=by, reason=reason, warnings=warnings)
+            PauseInfo(
+                kind=pause.kind,
+                name=pause.name,
+                paused_at=to_datetime(pause.paused_at),
+                paused_by=pause.paused_by,
+                reason=pause.reason,
+                warnings=warnings,
+            )
         )
     return found
 
@@ -64,8 +71,8 @@ def _has_workflow(peer: Peer, name: str) -> bool:
     return name in served or (peer.format > FIRST_FORMAT and name in known_in(peer.accepts))
 
 
-def pause_of(reader: Reader, run: RunState) -> tuple[RunState, PauseKind, str] | None:
-    """Return what `Pauses.over` does, for the stored pauses and the code of the workers."""
+def pause_of(reader: Reader, run: RunState) -> PausedRun | None:
+    """Return what `Pauses.find_paused` does, for the stored pauses and the code of the workers."""
     if not (pauses := stored_pauses(reader)):
         return None
-    return pauses.over(run, reader.load, declared_queues(reader.rows_for_display("living_workers")).get)
+    return pauses.find_paused(run, reader.load, declared_queues(reader.rows_for_display("living_workers")).get)

@@ -297,7 +297,8 @@ class Claimer:
 
     def is_paused(self, run: RunState, load: Load) -> bool:
         """Return whether the queue or workflow of a run or of an ancestor is paused. From any thread."""
-        return self.pauses.over(run, load, lambda name: getattr(known_workflows().get(name), "queue", None)) is not None
+        paused = self.pauses.find_paused(run, load, lambda name: getattr(known_workflows().get(name), "queue", None))
+        return paused is not None
 
     def _hold_on(self, transaction: Transaction, run: RunState) -> Hold | None:
         """Return why a run that is ready may not be claimed. Timeouts and `before_cancel` need a worker."""

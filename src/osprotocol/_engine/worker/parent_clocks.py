@@ -139,4 +139,4 @@ def _are_children_paused(transaction: Transaction, parent: RunState) -> bool:
     transaction.expect("living_workers")
     children = map(transaction.state, transaction.keys("unpaused_children", parent.key))
     queue_by_workflow = declared_queues(transaction.rows("living_workers"))
-    return all(pauses.over(child, transaction.state_if_any, queue_by_workflow.get) for child in children)
+    return all(pauses.find_paused(child, transaction.state_if_any, queue_by_workflow.get) for child in children)

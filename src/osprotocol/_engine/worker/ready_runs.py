@@ -74,7 +74,7 @@ class Lanes(NamedTuple):
             queues = [queue for _, queue, _ in transaction.rows("count_by_chosen_queue")]
         paused = frozenset(name for kind, name in pauses if kind == "workflow")
         return self.without_workflows(paused)._replace(
-            workflows=list(filterfalse(held.__contains__, self.workflows)), queues=pauses.others("queue", queues)
+            workflows=list(filterfalse(held.__contains__, self.workflows)), queues=pauses.unpaused("queue", queues)
         )
 
     def affordable_runs(self, slots: int, credit: float, costs: Mapping[str, int]) -> int:
