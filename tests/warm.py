@@ -3,22 +3,22 @@
 import pytest
 
 from osprotocol._runtime.core.claim import Claim
-from osprotocol._runtime.core.residence import Residence
+from osprotocol._runtime.core.residence import Eviction
 
 
 def keep_all_warm(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Returns a list that gets the id of a run whenever its copy is used."""
-    park, reclaim, reclaimed = Residence.park, Claim.renew, list[str]()
+    park, reclaim, reclaimed = Eviction.park, Claim.renew, list[str]()
 
-    def park_once_asked(residence):
-        if not residence.scheduler.pending_lookups:  # as after the linger time, its questions are stored
-            park(residence)
+    def park_once_asked(eviction):
+        if not eviction.scheduler.pending_lookups:  # as after the linger time, its questions are stored
+            park(eviction)
 
     def note(claim, state):
         reclaimed.append(state.id)
         reclaim(claim, state)
 
-    monkeypatch.setattr(Residence, "park", park_once_asked)
+    monkeypatch.setattr(Eviction, "park", park_once_asked)
     monkeypatch.setattr(Claim, "renew", note)
     monkeypatch.setattr("osprotocol._engine.worker.warm_runs._is_worth_keeping", lambda attempt: True)
     return reclaimed

@@ -362,7 +362,7 @@ class Client:
         """
         return await self._steer(c.RetryRun(by or self.person, again), filter)
 
-    async def _steer(self, command: c.Steering, filter: dict[str, Any]) -> list[BulkResult]:
+    async def _steer(self, command: c.ControlCommand, filter: dict[str, Any]) -> list[BulkResult]:
         limit, cursor = filter.pop("limit", None), filter.pop("cursor", None)
         reject_empty(filter)
         runs = await Selector(self._engine, command, self._in_real_time(filter_of(**filter))).all(limit, cursor)

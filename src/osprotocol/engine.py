@@ -16,7 +16,7 @@ from osprotocol._definition.catalog import Catalog
 from osprotocol._foundation import limits
 from osprotocol._foundation.platform import system
 from osprotocol._foundation.systems import posix
-from osprotocol._lifecycle.commands import Command, Steering
+from osprotocol._lifecycle.commands import Command, ControlCommand
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.contexts import given_context
 from osprotocol.errors import InvalidOptionError, NotSupportedError
@@ -357,7 +357,7 @@ class Engine(Protocol):
     async def execute(self, run_id: str, command: Command) -> Update:
         """Do a command; durable when this returns."""
 
-    def steer(self, run_ids: Sequence[str], command: Steering) -> AsyncIterator[BulkResult]:
+    def steer(self, run_ids: Sequence[str], command: ControlCommand) -> AsyncIterator[BulkResult]:
         """Do a command to many runs, and yield each result once it is durable. A retry or resume goes oldest first."""
 
     async def send(self, message: Message, run_id: str | None = None) -> int:

@@ -393,8 +393,8 @@ class Workflow(Generic[P, R]):
         self.function = function
         self.name = check_name(name or str(getattr(function, "__name__", "workflow")), "workflow name")
         self.version = version
-        self.code = self._edition = version or ""
-        self._edition_by_former: dict[str | None, str] = {}
+        self.code = self._source_version = version or ""
+        self._source_version_by_former: dict[str | None, str] = {}
         self._key_code = ""
         refuse_connection(options)
         self.options = options or no_options()
@@ -688,8 +688,8 @@ def register(defined: Workflow[P, R]) -> Workflow[P, R]:
         raise DuplicateWorkflowError(defined.name, _origin(known), _origin(defined))
     # Now, not when somebody asks: by then the file may be that of the next deployment.
     kinds: tuple[type, ...] = (Workflow, *Workflow.__subclasses__())
-    defined._edition, defined._edition_by_former = editions_of(defined.function, defined.version, *kinds)
-    defined.code = defined.version or defined._edition
+    defined._source_version, defined._source_version_by_former = editions_of(defined.function, defined.version, *kinds)
+    defined.code = defined.version or defined._source_version
     limit = defined.options.limit
     check_run_limit(limit, defined.name)
     defined._key_code = key_code_of(defined.function, limit.key_of if limit else None, Workflow)

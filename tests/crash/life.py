@@ -177,7 +177,7 @@ class Life:
             return
         self._silence(engine)
         for attempt in list(engine.worker.attempts.values()):
-            attempt.residence.fence()
+            attempt.eviction.fence()
         await _end(asyncio.all_tasks() - self._others)
         await engine.readers.close()
         writer = engine.writer

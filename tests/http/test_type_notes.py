@@ -13,7 +13,7 @@ from pydantic import BaseModel, Field
 from osprotocol import Context
 from osprotocol import errors as e
 from osprotocol._http.bodies import start_body
-from osprotocol._values.notes_field import annexed_values, with_notes
+from osprotocol._values.notes_field import values_with_metadata, with_notes
 from osprotocol.server.http import responses
 from osprotocol.server.routes import people
 from tests.http.gateway import behind_gateway
@@ -119,7 +119,7 @@ async def test_a_gate_returns_the_classes_that_it_was_given(kind):
 async def test_an_idempotency_key_matches_with_and_without_notes(serve):
     async with defined(settle) as workflow, serve() as here:
         body = start_body(workflow.name, workflow.parameters.dump((OUTCOMES,), {}), None)
-        first = await request(here, "/runs", with_notes(body, annexed_values(body)))
+        first = await request(here, "/runs", with_notes(body, values_with_metadata(body)))
         second = await request(here, "/runs", body)
     assert (second.json()["id"], second.headers["Idempotency-Replayed"]) == (first.json()["id"], "true")
 

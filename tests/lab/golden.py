@@ -231,7 +231,7 @@ def case(number: int, tally: Tally) -> None:
         with ExitStack() as unchanged:
             # Changed code asks after a kill. The workflows never change, but their digest covers the harness.
             for name, code in () if stage.closes else replaying.rows(_CODES):
-                unchanged.enter_context(mock.patch.multiple(known_workflows()[name], code=code, _edition=code))
+                unchanged.enter_context(mock.patch.multiple(known_workflows()[name], code=code, _source_version=code))
             asyncio.run(replaying.replay())
     tally.count("journals replayed")
     tally.count("steps that the journals held", len(replaying.done))

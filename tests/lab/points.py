@@ -27,7 +27,7 @@ from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.journal import Journal
-from osprotocol._runtime.core.residence import Residence
+from osprotocol._runtime.core.residence import Eviction
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.operations.children.run_child import outcomes, run_child
 from osprotocol._runtime.operations.steps.execute import execute
@@ -86,7 +86,7 @@ CALLS = (
     Call("what is due is done", DueTimers, "_do_due"),
     Call("a timeout is judged", Completer, "judge_timeout"),
     Call("a cancel is judged", Completer, "judge_cancel"),
-    Call("a run leaves memory", Residence, "_unwind"),
+    Call("a run leaves memory", Eviction, "_unwind"),
     Call("an answer is handed out", History, "note_answer"),
     # Callers and callbacks
     Call("a start is acknowledged", EmbeddedEngine, "start"),

@@ -60,7 +60,7 @@ def _methods(owner: str, kind: type) -> dict[str, Callable[..., Any]]:
 
 
 def _surface() -> set[str]:
-    found = {_IN_BULK.get(command, command.__name__) for command in get_args(c.Steering)}
+    found = {_IN_BULK.get(command, command.__name__) for command in get_args(c.ControlCommand)}
     functions: dict[str, Any] = {"step": step, "task": task, "workflow": workflow, "start": Workflow.with_options}
     for owner, function in (functions | _methods("ctx", Context)).items():
         found |= _options(owner, function)

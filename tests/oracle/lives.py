@@ -71,7 +71,7 @@ class Process(Life):
         if self.engine is not None:
             self.engine.worker.accepts = False
             for attempt in list(self.engine.worker.attempts.values()):
-                attempt.residence.fence()
+                attempt.eviction.fence()
             await asyncio.sleep(0)  # a branch that is cancelled before it has begun would warn of its coroutine
         await super().die()
         if self.engine is not None:

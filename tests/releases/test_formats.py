@@ -36,7 +36,7 @@ async def requiring(ctx: Context, format: int, then: str):
     attempt = ctx._attempt
     if attempt.claim.state.origin is None:
         for _ in range(2):
-            attempt.out.require_format(format)
+            attempt.write_buffer.require_format(format)
     if then == "ask":
         await ctx.wait_for_approval("Continue?")
     elif then == "continue":

@@ -10,10 +10,10 @@ from osprotocol._runtime.core.cancellation import Cancellation
 from osprotocol._runtime.core.claim import Claim, Owner
 from osprotocol._runtime.core.diagnostics import Diagnostics
 from osprotocol._runtime.core.driver import Stall, drive
-from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.gate import StartBarrier
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.pending_work import PendingWork
-from osprotocol._runtime.core.residence import Residence
+from osprotocol._runtime.core.residence import Eviction
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
@@ -46,12 +46,12 @@ class Rig:
         workflow = SimpleNamespace(name="flow", strict=strict)
         self.claim = Claim(owner, workflow, RunState(id="run", key=1, epoch=1, owner=1, event=2, **state))
         self.scheduler = Scheduler(self.claim, self.pump)
-        self.gate = Gate(self.scheduler, self.cursor)
-        self.out = WriteBuffer(self.scheduler, self.cursor)
-        self.pending_work = PendingWork(self.gate, self.cursor)
-        self.residence = Residence(self.gate, self.out, self.cursor, self.pending_work)
-        self.journal = Journal(self.cursor, self.gate, self.out, self.residence)
-        self.cancellation = Cancellation(self.journal, self.gate)
+        self.barrier = StartBarrier(self.scheduler, self.cursor)
+        self.write_buffer = WriteBuffer(self.scheduler, self.cursor)
+        self.pending_work = PendingWork(self.barrier, self.cursor)
+        self.eviction = Eviction(self.barrier, self.write_buffer, self.cursor, self.pending_work)
+        self.journal = Journal(self.cursor, self.barrier, self.write_buffer, self.eviction)
+        self.cancellation = Cancellation(self.journal, self.barrier)
         self.diagnostics = Diagnostics(self.scheduler)
 
     @property
@@ -74,7 +74,7 @@ class Rig:
             begun.set()
             coroutine = code(branch) if code else self.scheduler.wait_on(branch, Wait())
             try:
-                return await drive(coroutine, branch, Stall(), self.residence, self.cancellation, self.diagnostics)
+                return await drive(coroutine, branch, Stall(), self.eviction, self.cancellation, self.diagnostics)
             except BaseException as error:  # noqa: BLE001 - signals are results here
                 return error
 

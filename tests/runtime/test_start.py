@@ -57,7 +57,7 @@ INTERRUPTIONS = {
         lambda one: one.apply(attempt.claim.key, c.Cancel("ann"))
     ),
     "stop": lambda attempt: attempt.worker.loop.call_soon(attempt.worker.park_runs),
-    "stop without grace": lambda attempt: attempt.worker.loop.call_soon(attempt.residence.park_now),
+    "stop without grace": lambda attempt: attempt.worker.loop.call_soon(attempt.eviction.park_now),
 }
 
 

@@ -23,7 +23,7 @@ from osprotocol import Context, step, testing
 from osprotocol._definition.parameters import Parameters, digest_of_input
 from osprotocol._lifecycle.formats import FIRST_FORMAT, SAFE_RECOVERY, STABLE_REPLAY
 from osprotocol._sqlite.replay_check import check_replays
-from osprotocol._values.annex import annex_for, annex_of, annex_of_field
+from osprotocol._values.annex import metadata_for, metadata_of, metadata_of_field
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.errors import IdempotencyConflictError, InvalidValueError
@@ -204,7 +204,7 @@ def test_a_class_that_the_union_does_not_name_is_read_as_its_base_or_by_its_fiel
 
 def test_a_substitute_result_keeps_its_class():
     answer = dump_untyped({"action": "skip", "value": W}, "answer", "answer")
-    assert Codec(Order, "value").load('{"amount":5}' + annex_of_field(answer, "value")) == W
+    assert Codec(Order, "value").load('{"amount":5}' + metadata_of_field(answer, "value")) == W
 
 
 def test_a_serializer_may_sort_a_set_of_members():
@@ -217,12 +217,12 @@ def test_a_serializer_may_sort_a_set_of_members():
 @pytest.mark.parametrize("note", [1, [1], [{"?": [7]}], [{"Withdraw": 1}], [0] * 9])
 def test_a_damaged_provenance_is_an_invalid_value(note):
     with pytest.raises(InvalidValueError):
-        Codec(Order, "value").load('{"amount":5}' + annex_for({"of": note}))
+        Codec(Order, "value").load('{"amount":5}' + metadata_for({"of": note}))
 
 
 def test_a_long_list_of_one_class_needs_no_more_notes_than_a_short_one():
     codec = Codec(list[Order], "value")
-    assert annex_of(codec.dump([W] * 1_000)[0]) == annex_of(codec.dump([W])[0])
+    assert metadata_of(codec.dump([W] * 1_000)[0]) == metadata_of(codec.dump([W])[0])
 
 
 @ON_EACH_ROUTE

@@ -7,7 +7,7 @@ from pydantic import BaseModel, Field, create_model
 
 from osprotocol import Context, testing, workflow
 from osprotocol._lifecycle.edits import Editable, edited_text
-from osprotocol._values.annex import annex_for
+from osprotocol._values.annex import metadata_for
 from osprotocol._values.json import encode
 from osprotocol._values.serialization.provenance import provenance_of
 from osprotocol._values.serialization.untyped import dump_untyped
@@ -112,7 +112,7 @@ def test_an_edit_may_choose_another_member(edit):
 
 
 def test_a_damaged_layout_is_not_carried_over():
-    before = encode(ONE) + annex_for({"of": [{"Paid": {}, "?": [7]}]})
+    before = encode(ONE) + metadata_for({"of": [{"Paid": {}, "?": [7]}]})
     schema = encode(Editable(Outcome, encode(ONE)).stored_schema)
     assert not provenance_of(edited_text(before, encode(TWO), schema)).layout
 

@@ -149,7 +149,7 @@ async def test_a_child_that_was_started_with_a_loss_goes_on(monkeypatch: pytest.
                 "osprotocol._runtime.operations.children.run_call.child_digest",
                 lambda workflow, data, key: old_child_digest(data),
             )
-            patch.setattr("osprotocol._values.serialization.codec.annex_for", lambda notes: "")
+            patch.setattr("osprotocol._values.serialization.codec.metadata_for", lambda notes: "")
             execution = await old.start()
             await client.clock.settle()
         await execution.approve()

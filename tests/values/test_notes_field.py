@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from osprotocol._foundation import limits
-from osprotocol._values.annex import annex_for
+from osprotocol._values.annex import metadata_for
 from osprotocol._values.edits.unchanged_parts import with_notes_of
 from osprotocol._values.json import encode
-from osprotocol._values.notes_field import annexed_values, annexes_in, with_notes, without_notes
+from osprotocol._values.notes_field import metadata_in, values_with_metadata, with_notes, without_notes
 from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import InvalidValueError, LimitExceededError
 from tests.values.samples import MODELS, OWN, observed
@@ -23,11 +23,11 @@ BY_POSITION = {2: {9: date(2027, 1, 1), "8": "2027-01-01"}, "1": [{"b": 1, "a": 
 
 def after_gateway(data: bytes) -> dict[str, Any]:
     body = b'{"value":%b}' % data
-    return dict(json.loads(json.dumps(json.loads(with_notes(body, annexed_values(body))), sort_keys=True)))
+    return dict(json.loads(json.dumps(json.loads(with_notes(body, values_with_metadata(body))), sort_keys=True)))
 
 
 def received(fields: dict[str, Any]) -> str:
-    annex = annexes_in(encode(fields).encode(), fields).get("/value", "")
+    annex = metadata_in(encode(fields).encode(), fields).get("/value", "")
     return encode(fields["value"]) + annex
 
 
@@ -66,7 +66,7 @@ def test_the_field_holds_no_more_than_whitespace_could(monkeypatch: pytest.Monke
 
 
 def test_a_damaged_annex_gets_no_entry() -> None:
-    assert after_gateway(b"[]" + annex_for({"as": "tuple"})[:20].encode()) == {"value": []}
+    assert after_gateway(b"[]" + metadata_for({"as": "tuple"})[:20].encode()) == {"value": []}
 
 
 @pytest.mark.parametrize("indent", [None, 2])

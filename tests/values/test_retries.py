@@ -312,12 +312,12 @@ async def test_a_person_is_asked_about_a_result_that_would_move_to_an_object_wit
 
 
 async def test_a_person_is_asked_where_two_objects_look_the_same():
-    class Twin:
+    class IdenticalCall:
         def pay(self):
             return transfer(WORLD.names[id(self)])
 
     def twin(name):
-        WORLD.names[id(made := Twin())] = name
+        WORLD.names[id(made := IdenticalCall())] = name
         return made.pay
 
     WORLD.names = {}

@@ -10,8 +10,8 @@ import pandas as pd
 import pytest
 from pydantic import BaseModel
 
-from osprotocol._values.annex import annex_for, annex_of_field
-from osprotocol._values.notes_field import annexes_in
+from osprotocol._values.annex import metadata_for, metadata_of_field
+from osprotocol._values.notes_field import metadata_in
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.errors import InvalidValueError
@@ -100,7 +100,7 @@ def test_a_note_on_a_field_that_the_type_no_longer_has_is_ignored() -> None:
 def test_a_note_that_nobody_writes_is_an_error(notes: dict[str, Any]) -> None:
     text = '{"a":1}' if "fields" in notes else '"text"'
     with pytest.raises(InvalidValueError, match="cannot be restored"):
-        Codec[Any](Any, "value").load(text + annex_for(notes))
+        Codec[Any](Any, "value").load(text + metadata_for(notes))
 
 
 def test_a_damaged_annex_is_an_error() -> None:
@@ -109,9 +109,9 @@ def test_a_damaged_annex_is_an_error() -> None:
 
 
 def test_the_annexes_of_a_body_are_found_by_their_field() -> None:
-    one, other = annex_for({"fold": 1}), annex_for({"maxlen": 2})
+    one, other = metadata_for({"fold": 1}), metadata_for({"maxlen": 2})
     body = f'{{ "inputs" : [ {{"inputs":1}}{one}, 2 ,"]"{other}], "value":3{other}}}'.encode()
-    assert annexes_in(body, {}) == {"/inputs/0": one, "/inputs/2": other, "/value": other}
+    assert metadata_in(body, {}) == {"/inputs/0": one, "/inputs/2": other, "/value": other}
 
 
 def test_json_from_outside_cannot_set_a_field_with_init_false() -> None:
@@ -143,5 +143,5 @@ def test_a_text_that_looks_like_an_array_stays_a_text() -> None:
 
 def test_the_value_in_the_answer_to_skip_a_step_keeps_its_unset_fields() -> None:
     answer = dump_untyped({"action": "skip", "value": Change(name="a")}, "answer", "answer")
-    value = json.dumps(json.loads(answer)["value"]) + annex_of_field(answer, "value")
+    value = json.dumps(json.loads(answer)["value"]) + metadata_of_field(answer, "value")
     assert Codec[Change](Change, "value").load(value).model_fields_set == {"name"}

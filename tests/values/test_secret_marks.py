@@ -6,7 +6,7 @@ import pytest
 from pydantic import BaseModel, Field
 
 from osprotocol._definition.parameters import Parameters, digest_of_input
-from osprotocol._values.annex import annex_for
+from osprotocol._values.annex import metadata_for
 from osprotocol._values.edits.unchanged_parts import with_notes_of
 from osprotocol._values.redaction import mark_of, redact_json
 from osprotocol._values.serialization.codec import Codec
@@ -36,6 +36,8 @@ def test_an_edit_as_plain_json_keeps_the_mark_of_an_earlier_edit():
     assert redact_json(second.encode(), fully=True) == b'{"card":{"pin":"[redacted]"}}'
 
 
-@pytest.mark.parametrize("annex", [annex_for({"secrets": 7}), annex_for({"secrets": {}})[:-24]], ids=["wrong", "cut"])
+@pytest.mark.parametrize(
+    "annex", [metadata_for({"secrets": 7}), metadata_for({"secrets": {}})[:-24]], ids=["wrong", "cut"]
+)
 def test_a_damaged_mark_hides_the_whole_value(annex):
     assert redact_json(f'{{"pin":"1"}}{annex}'.encode(), fully=True) == b'"[redacted]"'

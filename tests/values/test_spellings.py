@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 import osprotocol
-from osprotocol._values.annex import annex_for, contains_annex, has_annex, without_annex
+from osprotocol._values.annex import contains_metadata, has_metadata, metadata_for, without_metadata
 from osprotocol._values.large import has_head, has_large_value, placeholder_for, with_last_field
 
 SOURCE = Path(osprotocol.__file__).parent
@@ -46,9 +46,9 @@ def test_such_a_test_is_recognized(code: str) -> None:
 
 
 def test_an_annex_is_found_and_removed() -> None:
-    text = "[]" + annex_for({"as": "tuple"})
-    assert (has_annex(text), has_annex(f"[{text}]"), contains_annex(f"[{text}]")) == (True, False, True)
-    assert (without_annex(text), without_annex(text.encode())) == ("[]", b"[]")
+    text = "[]" + metadata_for({"as": "tuple"})
+    assert (has_metadata(text), has_metadata(f"[{text}]"), contains_metadata(f"[{text}]")) == (True, False, True)
+    assert (without_metadata(text), without_metadata(text.encode())) == ("[]", b"[]")
 
 
 @pytest.mark.parametrize("is_large", [False, True])

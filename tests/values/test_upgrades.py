@@ -101,7 +101,7 @@ def test_the_width_of_numbers_is_a_difference(column):
 
 
 def test_an_array_of_numbers_keeps_its_released_digest():
-    assert not Arguments((np.arange(3),), {}).is_restated
+    assert not Arguments((np.arange(3),), {}).has_legacy_digest
 
 
 def test_a_path_that_python_3_13_has_stored_is_read():

@@ -33,12 +33,12 @@ class Action(NamedTuple):
     """What an operator can do to a run with one of `statuses`. `done` describes the result."""
 
     name: ActionName
-    command: type[c.Steering]
+    command: type[c.ControlCommand]
     statuses: tuple[RunStatus, ...]
     is_oldest_first: bool
     done: str
 
-    def command_with(self, **options: Any) -> c.Steering:
+    def command_with(self, **options: Any) -> c.ControlCommand:
         """Return the command, with those of the options that it has."""
         return self.command(**{name: value for name, value in options.items() if name in self.command._fields})
 
@@ -70,7 +70,9 @@ class Selector:
         only_applicable: a filter without a status leaves out the runs whose status the action rejects.
     """
 
-    def __init__(self, engine: Engine, command: c.Steering, chosen: Filter, *, only_applicable: bool = False) -> None:
+    def __init__(
+        self, engine: Engine, command: c.ControlCommand, chosen: Filter, *, only_applicable: bool = False
+    ) -> None:
         self._engine, self._action = engine, ACTION_BY_COMMAND[type(command)]
         reject_empty(
             {"workflow": chosen.workflow, "text": chosen.text, "parent": chosen.parent_id, "failure": chosen.failure}
@@ -154,7 +156,7 @@ async def _parents_first(engine: Engine, runs: Sequence[RunSnapshot]) -> list[Ru
 
 
 async def steer(
-    engine: Engine, run_ids: Sequence[str], command: c.Steering, found: Sequence[RunSnapshot] = ()
+    engine: Engine, run_ids: Sequence[str], command: c.ControlCommand, found: Sequence[RunSnapshot] = ()
 ) -> AsyncIterator[BulkResult]:
     """Yield a result for each run. `found` has the same runs, if a `Selector` has found them."""
     if engine.name == "http" and len(run_ids) > limits.PAGE_SIZE:  # a server orders only the runs of one request
@@ -192,7 +194,7 @@ async def cancelled_with_parent(engine: Engine, result: BulkResult, *, was_unfin
     return result
 
 
-async def _steer(engine: Engine, run_ids: Sequence[str], command: c.Steering) -> AsyncIterator[BulkResult]:
+async def _steer(engine: Engine, run_ids: Sequence[str], command: c.ControlCommand) -> AsyncIterator[BulkResult]:
     """Yield a result for each run. An error that stops the action is the result of all runs that are left."""
     left = dict.fromkeys(run_ids)
     try:

@@ -50,7 +50,7 @@ async def execute(engine: Engine, run_id: str, command: c.Command) -> Update:
     return await engine.execute(run_id, command)
 
 
-def check_command(command: c.Command | c.Steering) -> None:
+def check_command(command: c.Command | c.ControlCommand) -> None:
     """Raise `InvalidValueError` if a string in a command is not valid text."""
     for name, value in zip(command._fields, command, strict=True):
         problem = find_problem(value) if isinstance(value, str) and not value.isascii() else None

@@ -1,4 +1,4 @@
-"""The members that `testing.watching.Placed` inherited from `Attempt` up to 0.4.0. Nothing of ours uses them."""
+"""The members that `testing.watching.Placed` inherited from `Attempt` in some release. Nothing of ours uses them."""
 
 from __future__ import annotations
 
@@ -10,14 +10,16 @@ from osprotocol._compat import _find
 
 _ATTRIBUTES = """claim.id claim.key claim.epoch claim.state claim.workflow claim.seen unwinding=claim.is_over
 worker.stall scheduler.answers scheduler.branches scheduler.busy scheduler.moved scheduler.pacer scheduler.root
-scheduler.pending_lookups scheduler.runnable scheduler.waits is_held=gate.is_paused spreading_cancels=gate._spreading
-scheduler.awaited_requests pending_work.is_idle journal.has_new_outcome journal.last journal.unread caller.draws
+scheduler.pending_lookups scheduler.runnable scheduler.waits is_held=barrier.is_paused
+spreading_cancels=barrier._spreading
+scheduler.awaited_requests pending_work.is_idle journal.has_new_outcome journal.last journal.unread
+draws=caller.generated_values agenda=outcome_queue gate=barrier out=write_buffer residence=eviction
 cancel_delivered=cancellation.is_delivered cancellation.draining cancellation.stragglers cancellation.threads
 misuse=diagnostics.error diagnostics.ignores_unwind diagnostics.unawaited diagnostics.warned_locations
 matcher.replaced worker.loop replay=history"""
 _METHODS = """reclaim=claim.renew scheduler.branch_here scheduler.cancel_branch scheduler.on_branch_suspended
-scheduler.pace scheduler.resolve scheduler.set_awaits_foreign scheduler.throw gate.is_blocked residence.activate
-on_write_rejected=claim.lose residence.fence residence.leave residence.park residence.park_now journal.has_outcome
+scheduler.pace scheduler.resolve scheduler.set_awaits_foreign scheduler.throw barrier.is_blocked eviction.activate
+on_write_rejected=claim.lose eviction.fence eviction.leave eviction.park eviction.park_now journal.has_outcome
 journal.is_new journal.on_read_failed journal.read journal.replayed queue=journal.deliver cancellation.judged
 misused=diagnostics.record diagnostics.on_never_awaited diagnostics.verdict"""
 _COROUTINES = "scheduler.outcome scheduler.wait_on journal.conclude"
@@ -25,11 +27,11 @@ _DERIVED: dict[str, Callable[[Any], object]] = {
     "executing": lambda one: one.claim.phase in ("loading", "executing"),
     "is_parked": lambda one: one.claim.phase in ("warm", "evicted"),
     "fenced": lambda one: one.claim.phase == "fenced",
-    "is_paused": lambda one: "queue" in one.gate.holds,
-    "stopping": lambda one: "shutdown" in one.gate.holds,
-    "judging": lambda one: "cancel" in one.residence.verdicts,
-    "timing_out": lambda one: "timeout" in one.residence.verdicts,
-    "map_progress": lambda one: one.residence.track_progress(),
+    "is_paused": lambda one: "queue" in one.barrier.holds,
+    "stopping": lambda one: "shutdown" in one.barrier.holds,
+    "judging": lambda one: "cancel" in one.eviction.verdicts,
+    "timing_out": lambda one: "timeout" in one.eviction.verdicts,
+    "map_progress": lambda one: one.eviction.track_progress(),
     "settle_timers": lambda one: len(one.local(_find("_runtime.hosting.hosted.IdleChecks"))),
     "child_outcomes": lambda one: one.local(_find("_runtime.operations.children.outcomes._Lookups")) or None,
 }

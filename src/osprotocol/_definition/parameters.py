@@ -12,7 +12,7 @@ from pydantic import BaseModel, ConfigDict, Field, RootModel
 from pydantic_core import PydanticSerializationError, from_json, to_jsonable_python
 from typing_extensions import TypedDict
 
-from osprotocol._values.annex import Annexed, annex_of, has_annex, notes_in, without_annex
+from osprotocol._values.annex import ValueWithMetadata, has_metadata, metadata_of, notes_in, without_metadata
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import SCALARS, kind_of
 from osprotocol._values.json import digest, encode
@@ -36,7 +36,7 @@ Arguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
 
 def digest_of_input(data: bytes) -> str:
     """Return the input digest for a run's row. Its prefix marks the input as an object of named fields."""
-    return f"{_NAMED}{digest(comparable(data) if has_annex(data) else data)}"
+    return f"{_NAMED}{digest(comparable(data) if has_metadata(data) else data)}"
 
 
 class Parameters:
@@ -146,7 +146,7 @@ class Parameters:
         removed = {f"$.{name}": stored.pop(name) for name in list(stored) if f"$.{name}" in unknown}
         if len(removed) < len(unknown) or len(stored) < len(self._names):
             return None
-        return encode(stored) + annex_of(data), removed
+        return encode(stored) + metadata_of(data), removed
 
     def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: Report | None = None) -> bytes:
         """Return the JSON of a call's arguments, including the defaults of omitted ones.
@@ -245,8 +245,8 @@ class Parameters:
         Raises:
             InvalidValueError: the value does not match the parameters.
         """
-        value, annex = value if isinstance(value, Annexed) else (value, "")
-        return self.dump(*(self.load(encode(value) + annex) if annex else self.read(value)))
+        value, metadata = value if isinstance(value, ValueWithMetadata) else (value, "")
+        return self.dump(*(self.load(encode(value) + metadata) if metadata else self.read(value)))
 
     def load(self, data: str | bytes, digest: str = _NAMED) -> Arguments:
         """Return the arguments of a call from its stored input and `digest_of_input`.
@@ -271,9 +271,11 @@ class Parameters:
         """
         known = self.dump(*self.load(stored, digest), lambda what, losses: None)
         is_bare = (
-            not exactly and not annex_of(comparable(annex_of(stored).encode())) and not provenance_of(data).is_needed
+            not exactly
+            and not metadata_of(comparable(metadata_of(stored).encode()))
+            and not provenance_of(data).is_needed
         )
-        if known == data or (is_bare and without_annex(known) == without_annex(data)):
+        if known == data or (is_bare and without_metadata(known) == without_metadata(data)):
             return True
         if exactly and notes_in(comparable(known)) != notes_in(comparable(data)):
             return False

@@ -51,7 +51,7 @@ def _acting_on(name: str, who: Acting | None) -> Acting | None:
     return replace(who, reply_key=f"{who.reply_key}\n{name}")
 
 
-def _in_order(members: list[_Member], command: c.Steering) -> list[_Member]:
+def _in_order(members: list[_Member], command: c.ControlCommand) -> list[_Member]:
     """Return the runs in the order of their results. Runs that become ready keep the order of their starts."""
     if not isinstance(command, c.Resume | c.RetryRun):
         return members
@@ -81,7 +81,7 @@ def _parents_first(members: list[_Member], reader: Reader) -> list[_Member]:
 class BulkAction:
     """One command for many runs. Each run is an operation of its own, so its rejection affects no other."""
 
-    def __init__(self, worker: Worker, router: ChangeRouter, command: c.Steering) -> None:
+    def __init__(self, worker: Worker, router: ChangeRouter, command: c.ControlCommand) -> None:
         self._worker, self._router, self._command = worker, router, command
         self._writer, self._clock = worker.writer, worker.clock
         self._batch: list[_Member] = []

@@ -17,7 +17,7 @@ from osprotocol._engine.worker.worker import Worker
 from osprotocol._engine.workflow_cache import WorkflowCache, Workflows
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.change_feed import ChangeFeed
-from osprotocol._store.interface import Interest, Reader, WatchedRuns, WriteWatcher
+from osprotocol._store.interface import ChangeFilter, Reader, WatchedRuns, WriteWatcher
 from osprotocol._store.transaction import Change
 from osprotocol.engine import Listener
 from osprotocol.protocol.run import RunStatus
@@ -26,7 +26,7 @@ _LAST_CHANGE_S = 6.0
 """Long enough for the scan that finds a change whose notification was lost."""
 
 
-class ChangeRouter(Interest):
+class ChangeRouter(ChangeFilter):
     """Routes the changes of this process and, while anything here depends on them, those of other processes.
 
     Args:

@@ -172,7 +172,7 @@ class EmbeddedEngine:
         self.router: ChangeRouter = ChangeRouter(
             self.worker, self.timers, watch=backend.watch_file(Path(f"{path}-wal")), on_deleted=self._key_by_id.clear
         )
-        self.store.interest = self.router
+        self.store.change_filter = self.router
         self._messenger = Messenger(self.store, self.readers, self.writer, self.router, self.clock, self._check_open)
         self.database = Database(
             self.store,
@@ -432,7 +432,9 @@ class EmbeddedEngine:
             reply = wire_request(reply, state.id, state.workflow)
         return StoredUpdate(self.store.loop_reader, state, reply=True if reply is None else reply)
 
-    def steer(self, run_ids: Sequence[str], command: c.Steering, find: Find = find_run) -> AsyncIterator[BulkResult]:
+    def steer(
+        self, run_ids: Sequence[str], command: c.ControlCommand, find: Find = find_run
+    ) -> AsyncIterator[BulkResult]:
         self._check_open()
         return BulkAction(self.worker, self.router, command).results(run_ids, find)
 

@@ -12,7 +12,7 @@ from osprotocol._client.bulk import ACTION_BY_COMMAND
 from osprotocol._foundation import limits
 from osprotocol._foundation.ids import id_ending
 from osprotocol._lifecycle import commands as c
-from osprotocol._values.annex import annex_of
+from osprotocol._values.annex import metadata_of
 from osprotocol._values.attachments import contents_of, inline
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Filter, Message, NewSchedule, RequestFilter, page_size
@@ -126,7 +126,7 @@ def body_of(shape: Wire) -> bytes:
     return encode(shape.model_dump(mode="json", by_alias=True, exclude_none=True)).encode()
 
 
-def bulk_body(run_ids: Sequence[str], command: c.Steering) -> bytes:
+def bulk_body(run_ids: Sequence[str], command: c.ControlCommand) -> bytes:
     """Body of a bulk action on named runs."""
     options = {name: value for name, value in command._asdict().items() if name in ("reason", "graceful", "again")}
     return encode({"action": ACTION_BY_COMMAND[type(command)].name, "runIds": run_ids, **options}).encode()
@@ -206,7 +206,7 @@ def _gate(command: c.OpenRequest) -> bytes:
 
 
 def _with_contents(payload: str) -> str:
-    return encode(inline(payload)) + annex_of(payload) if contents_of(payload) else payload
+    return encode(inline(payload)) + metadata_of(payload) if contents_of(payload) else payload
 
 
 def runs_query(filter: Filter, limit: int, cursor: str | None) -> dict[str, Any]:

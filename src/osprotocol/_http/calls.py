@@ -20,9 +20,9 @@ from osprotocol._http.problems import error_of
 from osprotocol._http.updates import ANNEX, as_promised
 from osprotocol._tracing.contexts import to_headers
 from osprotocol._tracing.provider import caller_context
-from osprotocol._values.annex import annex_of
+from osprotocol._values.annex import metadata_of
 from osprotocol._values.json import digest, encode
-from osprotocol._values.notes_field import NOTES, annexed_values, annexes_in, with_notes, without_named_notes
+from osprotocol._values.notes_field import NOTES, metadata_in, values_with_metadata, with_notes, without_named_notes
 from osprotocol.errors import (
     EngineClosedError,
     EngineError,
@@ -170,7 +170,7 @@ class Calls:
         send = partial(self._call, "POST", path, headers=headers, token=token, again=True)
         if self.takes_notes:
             with _unless_notes_are_unknown():
-                return await send(body=with_notes(body, annexed_values(body)))
+                return await send(body=with_notes(body, values_with_metadata(body)))
         return await send(body=body)
 
     async def delete(self, path: str) -> None:
@@ -284,12 +284,12 @@ class Calls:
         """Put the annex of the one value that a response may have under `ANNEX`."""
         try:
             with as_promised():
-                annexes = annexes_in(body, without_named_notes(content))
+                annexes = metadata_in(body, without_named_notes(content))
         except InvalidValueError as error:  # not the fault of anything that the caller gave
             raise EngineError(self.address.url, f"in the response, {error}") from None
         # Earlier servers have the annex of a state or a gate only after the whole body.
-        if annex := next(iter(annexes.values()), annex_of(body)):
-            content[ANNEX] = annex
+        if metadata := next(iter(annexes.values()), metadata_of(body)):
+            content[ANNEX] = metadata
 
     @asynccontextmanager
     async def stream(self, path: str, headers: Mapping[str, str]) -> AsyncIterator[AsyncIterable[ServerSentEvent]]:

@@ -295,13 +295,13 @@ class HttpEngine:
         detail = await self.calls.get(bodies.run_path(run_id))
         return self._updated(detail, None, 0, reply=load_request(answer))
 
-    async def steer(self, run_ids: Sequence[str], command: c.Steering) -> AsyncIterator[BulkResult]:
+    async def steer(self, run_ids: Sequence[str], command: c.ControlCommand) -> AsyncIterator[BulkResult]:
         for at in range(0, len(run_ids), limits.PAGE_SIZE):
             for result in await self._steer_page(run_ids[at : at + limits.PAGE_SIZE], command):
                 yield result
 
     @_asking
-    async def _steer_page(self, run_ids: Sequence[str], command: c.Steering) -> list[BulkResult]:
+    async def _steer_page(self, run_ids: Sequence[str], command: c.ControlCommand) -> list[BulkResult]:
         body, token = bodies.bulk_body(run_ids, command), await self._token_for(command.by)
         return [load(BulkResult, one) for one in (await self.calls.post("/runs/bulk", body, token=token))["items"]]
 

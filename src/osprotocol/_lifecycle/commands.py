@@ -60,12 +60,12 @@ class Claim(NamedTuple):
     """Make the worker with the key `owner` the owner of a ready run, with a new epoch.
 
     The other fields describe the workflow as that worker has it. `code` is its version, or else a digest of its source;
-    `edition` also changes with an edit that keeps the version; `timeout` is what its decorator declares.
+    `source_version` also changes with an edit that keeps the version; `timeout` is what its decorator declares.
     """
 
     owner: int
     code: str = ""
-    edition: str = ""
+    source_version: str = ""
     timeout: Timeout | None = None
 
 
@@ -694,5 +694,5 @@ class RetryRun(NamedTuple):
     again_for: tuple[str, ...] = ()
 
 
-Steering = Cancel | Pause | Resume | RetryRun | RetryNow
+ControlCommand = Cancel | Pause | Resume | RetryRun | RetryNow
 """The commands that a bulk action can apply to many runs at once."""

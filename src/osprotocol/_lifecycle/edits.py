@@ -12,7 +12,7 @@ from osprotocol._lifecycle.notices import (
 )
 from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, from_type, problems_in, problems_of
 from osprotocol._lifecycle.state import RequestState
-from osprotocol._values.annex import annex_of
+from osprotocol._values.annex import metadata_of
 from osprotocol._values.attachments import contents_of, file_of, has_other_files, link_of
 from osprotocol._values.edits.computed_fields import without_stale
 from osprotocol._values.edits.kept_classes import has_union_of_records, with_classes_of
@@ -134,7 +134,7 @@ def with_current_fields(request: RequestState, vote: Vote) -> Vote:
     if FROM_TYPE not in schema:
         return vote
     value = without_stale(decode(vote.value), decode(request.payload), schema)
-    return vote._replace(value=encode(value) + annex_of(vote.value))
+    return vote._replace(value=encode(value) + metadata_of(vote.value))
 
 
 def is_shown(request: RequestState, value: str) -> bool:

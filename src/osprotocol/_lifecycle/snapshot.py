@@ -16,7 +16,7 @@ from osprotocol._lifecycle.schema import as_shown
 from osprotocol._lifecycle.spending import account_of, is_for_budget
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.transition import timeout_at, timeout_left
-from osprotocol._values.annex import annex_of, has_annex
+from osprotocol._values.annex import has_metadata, metadata_of
 from osprotocol._values.json import decode, reads_stored
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.errors._wording import without_run_suffix
@@ -242,10 +242,10 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
 def _with_private_facts(request: Request, state: RequestState) -> Request:
     """Give a new request what its fields do not say."""
     if state.kind == "approval" and state.schema is not None:
-        request._editable_annex = annex_of(payload_of(state))
+        request._editable_annex = metadata_of(payload_of(state))
     for text in (state.payload, state.answer):
-        if text and has_annex(text):
+        if text and has_metadata(text):
             request = request._with_annex_of(text)
     if request.gate:
-        request._annex = annex_of(state.answer or state.payload)
+        request._annex = metadata_of(state.answer or state.payload)
     return request._as_interrupt() if is_interrupt(state) else request

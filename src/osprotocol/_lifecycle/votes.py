@@ -45,7 +45,7 @@ from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._lifecycle.value_formats import format_of
-from osprotocol._values.annex import annex_of, has_annex
+from osprotocol._values.annex import has_metadata, metadata_of
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import Large, is_large, placeholder_for
 from osprotocol._values.schemas.durations import with_iso_durations
@@ -308,7 +308,7 @@ def _checked_answer(transition: Transition, request: RequestState, schema_json: 
     # A large answer is already stored under its digest.
     if problems and isinstance(schema, dict) and schema.get(FROM_TYPE) is True and not is_large(answer):
         value = with_iso_durations(value, schema)
-        answer, problems = encode(value) + annex_of(answer), problems_in(value, schema, strictness)
+        answer, problems = encode(value) + metadata_of(answer), problems_in(value, schema, strictness)
     if problems:
         raise InvalidAnswerError(transition.state.id, request.id, problems)
     return answer
@@ -438,7 +438,7 @@ def _close_with_answer(
     transition: Transition, request: RequestState, response: dict[str, Any], answer: str, data: dict[str, Any]
 ) -> None:
     whole = answer.data if type(answer) is Large else answer
-    if has_annex(whole):
+    if has_metadata(whole):
         transition.require_format(format_of(whole, request.schema))
     if request.kind != "attention" and is_large(answer):
         answer = placeholder_for(answer.encode())

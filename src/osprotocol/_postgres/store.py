@@ -111,8 +111,8 @@ class Store(Follower):
             on_beat=self.beat,
             on_readable=self.wake_readers,
             on_rest=self._rest,
-            is_needed=lambda: self.interest.is_waiting(),
-            may_lag=lambda: self.interest.may_lag() and not self.signal_by_run,
+            is_needed=lambda: self.change_filter.is_waiting(),
+            may_lag=lambda: self.change_filter.may_lag() and not self.signal_by_run,
             own_backends=self._writers.backends,
         )
         self._indexes = IndexBuilder(address, self._queries)
@@ -398,7 +398,7 @@ class Store(Follower):
         """Keep only one connection, and the clock right. Called regularly on the listener's thread while it rests."""
         self._has_rested = True
         new = self._newly_watched.copy()
-        if not self.interest.is_waiting():
+        if not self.change_filter.is_waiting():
             self._newly_watched -= new
         for reader in self._readings:
             reader.release_if_idle()

@@ -27,7 +27,7 @@ from osprotocol._lifecycle.spending import is_limited
 from osprotocol._runtime.callback_variables import Variables, VariableSearch
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import TOPIC, Arguments, Scope
-from osprotocol._runtime.compat.old_journals import counts_draws
+from osprotocol._runtime.compat.old_journals import counts_generated_values
 from osprotocol._runtime.compat.old_tool_calls import LoneVerdicts, has_old_try, has_only_verdicts_after
 from osprotocol._runtime.core.attempt import Attempt, executing_attempt
 from osprotocol._runtime.core.pools.parts import StepParts
@@ -111,7 +111,7 @@ class WorkflowRun:
     @property
     def may_lack_verdicts(self) -> bool:
         """Whether a release up to 0.2.0, which stored none, may have executed a part of the run."""
-        return not counts_draws(self._attempt.history, self._attempt.claim.state)
+        return not counts_generated_values(self._attempt.history, self._attempt.claim.state)
 
     @property
     def has_budget(self) -> bool:
@@ -170,7 +170,7 @@ class WorkflowRun:
 
     def require_format(self, format: int) -> None:
         """Keep the run from workers that do not know a format."""
-        self._attempt.out.require_format(format)
+        self._attempt.write_buffer.require_format(format)
 
     def delay_parking(self, seconds: float) -> Callable[[], None]:
         """Keep the run in memory for some time, or until the returned function is called."""

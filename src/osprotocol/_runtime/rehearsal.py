@@ -54,9 +54,9 @@ class ReplayCheck(Attempt):
 
     def __init__(self, worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
         history = History()
-        JournalReader(history, workflow._edition_by_former).read(events)
+        JournalReader(history, workflow._source_version_by_former).read(events)
         super().__init__(worker, workflow, state, history)
-        self.gate.hold("check")
+        self.barrier.hold("check")
         self.differences: list[Difference] = []
         self.problem: str | None = None
         self._ended = asyncio.Event()
@@ -75,7 +75,7 @@ class ReplayCheck(Attempt):
         except TimeoutError:
             how = f"awaited something that is not from its context for over {limits.REHEARSAL_MS} ms"
             if not self.stop_if_unclaimed(f"it {how}"):
-                self.residence.leave(None)
+                self.eviction.leave(None)
                 self.problem = f"Its code {how}"
         if self.difference is not None:
             self.problem = self.difference.text
@@ -89,7 +89,7 @@ class ReplayCheck(Attempt):
         elif self.history.crashes and self.scheduler.busy:
             return  # hosted code is on its way to the call that may be in doubt
         elif all(branch.wait is not None for branch in self.scheduler.branches.values()):
-            self.residence.leave(None)
+            self.eviction.leave(None)
 
     def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
         """Return no versions: a check is about this code alone."""
@@ -100,7 +100,7 @@ class ReplayCheck(Attempt):
 
     def _stop_for(self, difference: Difference) -> None:
         self.differences.append(difference)
-        self.residence.leave(None)
+        self.eviction.leave(None)
 
     def has_ended(self, error: BaseException | None, result: Any) -> None:
         if not self.claim.is_over:
@@ -121,7 +121,7 @@ class ReplayCheck(Attempt):
             self.problem = f"It would fail: {how}"
 
 
-class Rehearsal(ReplayCheck):
+class ReplayTrial(ReplayCheck):
     """A check that takes the `assumed` patches, and goes on wherever a person could accept a difference."""
 
     def passes_over(self, difference: Difference) -> bool:
@@ -132,7 +132,7 @@ class Rehearsal(ReplayCheck):
         self.differences.append(difference)
         return True
 
-    async def finish_with(self, assumed: frozenset[str]) -> Rehearsal:
+    async def finish_with(self, assumed: frozenset[str]) -> ReplayTrial:
         """Replay the code, and withdraw the offers to accept a record whose own call came later."""
         self.assumed = assumed
         await self.finish()
@@ -150,9 +150,9 @@ class Rehearsal(ReplayCheck):
         return differences > 0, left + differences + self.matcher.loose
 
 
-async def rehearse(worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> Rehearsal:
+async def check_replay(worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> ReplayTrial:
     """Return the rehearsal that fits a journal best, with the fewest assumed patches."""
-    best = last = await Rehearsal(worker, workflow, state, events).finish_with(frozenset())
+    best = last = await ReplayTrial(worker, workflow, state, events).finish_with(frozenset())
     seen: set[Hashable] = set()
     tried: set[frozenset[str]] = set()
     untried: dict[frozenset[str], tuple[tuple[bool, int], int]] = {}
@@ -168,6 +168,6 @@ async def rehearse(worker: Host, workflow: Workflow[..., Any], state: RunState, 
             break
         tried.add(assumed := min(untried, key=untried.__getitem__))
         del untried[assumed]
-        last = await Rehearsal(worker, workflow, state, events).finish_with(assumed)
+        last = await ReplayTrial(worker, workflow, state, events).finish_with(assumed)
         best = min(best, last, key=lambda one: one.distance)
     return best

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from hashlib import sha256
 from typing import Any, NamedTuple, TypeAlias
 
-from osprotocol._runtime.stored.fingerprints import Twin
+from osprotocol._runtime.stored.fingerprints import IdenticalCall
 from osprotocol._values.identity.content import Content, as_json
 
 _CHARACTERS = 10
@@ -23,7 +23,7 @@ _DAY_OF_MONTH = re.compile(rb"\0\.? +\d\d?(?:st|nd|rd|th)?(?:,? \d{4})?\b")
 
 
 def short_digest(data: bytes) -> str:
-    """What a `Twin` keeps of a text."""
+    """What a `IdenticalCall` keeps of a text."""
     return sha256(data).hexdigest()[:_CHARACTERS]
 
 
@@ -53,11 +53,11 @@ def subject_of(content: Any, reader: Content | None = None) -> Subject:
     return Subject(short_digest(text), short_digest(timeless), clocks > 0)
 
 
-TwinIndex: TypeAlias = dict[str, dict[str, Twin]]
+IdenticalCallIndex: TypeAlias = dict[str, dict[str, IdenticalCall]]
 """By kind and label."""
 
 
-def index_twins(twins: Iterable[Twin], into: TwinIndex) -> None:
+def index_identical_calls(identical_calls: Iterable[IdenticalCall], into: IdenticalCallIndex) -> None:
     """Add twins to an index. A newer one replaces the one with its kind and label."""
-    for twin in twins:
-        into.setdefault(twin.kind, {})[twin.label] = twin
+    for identical_call in identical_calls:
+        into.setdefault(identical_call.kind, {})[identical_call.label] = identical_call

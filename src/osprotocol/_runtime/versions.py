@@ -16,7 +16,7 @@ from osprotocol._values.json import decode_or
 
 Load: TypeAlias = Callable[[int], RunState | None]
 _REQUIRED_PARTS = 3
-JAMMED = ""
+STARVED = ""
 """The key of a worker's stuck runs in its column ``accepts``. No workflow has this name, so releases ignore it."""
 
 
@@ -30,7 +30,7 @@ class Definition(NamedTuple):
         schedule: the rule and zone that it declares, if the worker stores schedules.
         is_target: the worker has selected it, or all workflows.
         module: where it is defined; empty for an earlier release.
-        source: its code together with a digest of its source, if it has a version; see `edition`.
+        source: its code together with a digest of its source, if it has a version; see `source_version`.
         has_callbacks: its decorator has functions. An earlier release does not say, so it may.
     """
 
@@ -46,7 +46,7 @@ class Definition(NamedTuple):
     has_callbacks: bool = True
 
     @property
-    def edition(self) -> str:
+    def source_version(self) -> str:
         """As `code`, and also differs after an edit that keeps the version."""
         return self.source or self.code
 
@@ -137,9 +137,9 @@ def queues_in(queues: str | None, accepts: str | None) -> frozenset[str]:
 
 
 @lru_cache(maxsize=256)
-def jammed_in(accepts: str | None) -> dict[str, str]:
+def starved_runs_in(accepts: str | None) -> dict[str, str]:
     """The runs that a worker reports as stuck, each with the reason, from its column ``accepts``."""
-    found = decode_or(accepts, dict, {}).get(JAMMED) if accepts is not None else None
+    found = decode_or(accepts, dict, {}).get(STARVED) if accepts is not None else None
     return found if isinstance(found, dict) else {}
 
 

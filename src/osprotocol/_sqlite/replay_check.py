@@ -21,7 +21,7 @@ from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.calls.compare import Difference
-from osprotocol._runtime.rehearsal import rehearse
+from osprotocol._runtime.rehearsal import check_replay
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.backup import copy_into
 from osprotocol._sqlite.database import migrate, translated
@@ -93,10 +93,10 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
     rows = worker.store.loop_reader.rows("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))
     events = [event_in_journal_row(row) for row in rows]
     with contextlib.redirect_stdout(sys.stderr):  # keep what the code prints out of the command's output
-        run = killed = await rehearse(worker, workflow, state, events)
+        run = killed = await check_replay(worker, workflow, state, events)
         if state.executing and run.problem is None:
             death = events[-1]._replace(type="run.recovered", at=worker.clock.now(), value='{"deaths":1}')
-            killed = await rehearse(worker, workflow, state, [*events, death])
+            killed = await check_replay(worker, workflow, state, [*events, death])
     # A rehearsal does not get past a wait whose end the journal lacks.
     is_unseen = any(crash.ended and not crash.is_excused(workflow) for crash in killed.crashes)
     stops_if_killed = run.problem is None and (is_unseen or bool(killed.differences))

@@ -48,7 +48,7 @@ from osprotocol._sqlite.transaction import Ids, SqliteTransaction
 from osprotocol._sqlite.upgrade import upgrade, warn_of_restate_copy
 from osprotocol._store.counters import StoreCounters
 from osprotocol._store.fork_guard import ForkGuard
-from osprotocol._store.interface import CommitBatch, Interest, merge_changes
+from osprotocol._store.interface import ChangeFilter, CommitBatch, merge_changes
 from osprotocol._store.owned_runs import OwnedRuns
 from osprotocol._store.pending_work import PendingWork
 from osprotocol._store.rows import event_of_row
@@ -124,7 +124,7 @@ class Store:
         self.pending_work = PendingWork()
         self.worker_status_check = WorkerStatusCheck()
         self.counters = StoreCounters()
-        self.interest = Interest()
+        self.change_filter = ChangeFilter()
         self.before_commit: Callable[[Transaction], None] = lambda transaction: None
         self._durability = durability
         self._vfs = vfs
@@ -263,7 +263,7 @@ class Store:
         """Commit one operation past the event loop, which gets the changes in order with its next poll or commit."""
         with self.lock:
             group = self.commit([operation])
-            if self.interest.is_interested():
+            if self.change_filter.is_interested():
                 merge_changes(self._undelivered, group.external_changes)
                 merge_changes(self._undelivered, group.changes)
 
@@ -415,7 +415,7 @@ class Store:
 
     def _read_external(self, connection: apsw.Connection) -> dict[int, Change]:
         """What other processes committed since we looked last; states that they changed are loaded again."""
-        now, is_interested = self.clock.now(), self.interest.is_interested()
+        now, is_interested = self.clock.now(), self.change_filter.is_interested()
         version = connection.execute("PRAGMA data_version").get
         changes: dict[int, Change] = {}
         if version != self._data_version:
@@ -433,7 +433,7 @@ class Store:
 
     def _is_keeping_up(self, connection: apsw.Connection, since: int, backlog: int) -> bool:
         """Return whether a client follows all commits: something here depends on them, and it is not behind."""
-        if not self.interest.is_interested():
+        if not self.change_filter.is_interested():
             return False
         if backlog <= _FEW_EVENTS:
             return True
@@ -451,14 +451,14 @@ class Store:
         def keys(query: str, *arguments: str) -> set[Any]:
             return {key for (key,) in connection.execute(QUERIES[query], (since, *arguments))}
 
-        watched = self.interest.watched_runs()
+        watched = self.change_filter.watched_runs()
         if watched is None or backlog <= len(watched.keys) + len(watched.ids):
             touched = keys("runs_since")
-            wanted = self.interest.watched_among(touched, is_served=False)
+            wanted = self.change_filter.watched_among(touched, is_served=False)
         else:
             touched = keys("watched_runs_since", encode([_TOMBSTONE, *watched.keys]), encode(watched.ids))
             wanted = touched - {_TOMBSTONE}
-        statuses = self.interest.statuses_with_callbacks()
+        statuses = self.change_filter.statuses_with_callbacks()
         if statuses and (watched is None or self._is_keeping_up(connection, since, backlog)):
             wanted = wanted | keys("runs_with_status_since", encode([status.value for status in statuses]))
         return touched | wanted, wanted

@@ -1,11 +1,11 @@
-"""`Altered`: a run that a transaction has changed."""
+"""`DirtyRun`: a run that a transaction has changed."""
 
 from __future__ import annotations
 
 from osprotocol._lifecycle.state import Event, RunState
 
 
-class Altered:
+class DirtyRun:
     """A run in a transaction: its state now and before, its new events, and whether its row must be written."""
 
     __slots__ = ("before", "events", "is_new", "is_rewritten", "state")

@@ -50,10 +50,10 @@ class ChangeFeed:
 
     def ensure(self) -> None:
         """Start polling, unless the feed is already active."""
-        interest = self._store.interest
-        if self._store.is_resting and self._waking is None and not self._stopped and interest.is_interested():
+        change_filter = self._store.change_filter
+        if self._store.is_resting and self._waking is None and not self._stopped and change_filter.is_interested():
             self._waking = self._loop.call_later(_DROPPED_S, self._wake_store)
-        if self._handle is None and not self._asleep and not self._stopped and interest.is_interested():
+        if self._handle is None and not self._asleep and not self._stopped and change_filter.is_interested():
             self._poll_in(self._pause_s)
             self._listen(not self._is_exact and self._needless < _MOST_NEEDLESS)
 
@@ -66,7 +66,7 @@ class ChangeFeed:
     def _wake_store(self) -> None:
         self._waking = None
         self.release_dropped()
-        if self._store.interest.is_waiting():
+        if self._store.change_filter.is_waiting():
             self._store.follow()
 
     def _listen(self, is_on: bool) -> None:
@@ -89,7 +89,7 @@ class ChangeFeed:
         commits = store.counters.commits, store.counters.external_commits
         is_quiet = is_read and (self._is_exact or commits == (self._commits, self._external_commits))
         self._handle, (self._commits, self._external_commits) = None, commits
-        is_wanted = not self._stopped and store.interest.is_interested()
+        is_wanted = not self._stopped and store.change_filter.is_interested()
         self._listen(is_wanted and (is_read if self._is_exact else self._needless < _MOST_NEEDLESS))
         if is_wanted and is_quiet and watch is not None and watch.report_writes(True):
             watch.drain()
@@ -109,7 +109,9 @@ class ChangeFeed:
                 changes = self._store.poll()
         if changes is not None:
             store = self._store
-            if not self._is_exact and (store.pending_work.ready or store.interest.watched_among(set(changes), False)):
+            if not self._is_exact and (
+                store.pending_work.ready or store.change_filter.watched_among(set(changes), False)
+            ):
                 self._needless = 0
             with self._errors.guard("cannot handle a commit of another process"):
                 self._distribute(changes)

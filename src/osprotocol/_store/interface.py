@@ -111,7 +111,7 @@ class WatchedRuns(NamedTuple):
     ids: list[str]
 
 
-class Interest:
+class ChangeFilter:
     """What a process needs to know of other processes' commits; here, everything. Used from any thread."""
 
     def is_interested(self) -> bool:
@@ -151,12 +151,12 @@ class Store(Protocol):
     read a part's attributes, and only the part assigns them. Each class says who calls it, and what resets it.
 
     Attributes:
-        interest: says which changes by other processes matter to this one. The engine sets it when it is created.
+        change_filter: says which changes by other processes matter to this one. The engine sets it when it is created.
         before_commit: called after the operations of each transaction, and again if the batch is decided again. It
             may add writes. The engine sets it when it begins.
     """
 
-    interest: Interest
+    change_filter: ChangeFilter
     before_commit: Callable[[Transaction], None]
 
     # -------------------------------------------------------------------- parts
@@ -271,10 +271,10 @@ class Store(Protocol):
         """Whether the store notices no commits of other processes until `follow` is called."""
 
     def follow(self, at_least_s: float = 0.0) -> None:
-        """Notice the commits of other processes for a while, and then as long as the `interest` waits."""
+        """Notice the commits of other processes for a while, and then as long as the `change_filter` waits."""
 
     def watch(self, key: int) -> None:
-        """Catch up on a run that the `interest` watches from now on."""
+        """Catch up on a run that the `change_filter` watches from now on."""
 
     def poll(self) -> dict[int, Change] | None:
         """Return the changes of other processes; None if they cannot be read right now."""

@@ -9,7 +9,7 @@ from osprotocol._lifecycle.state import Event
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import Reader
 from osprotocol._store.rows import event_in_journal_row
-from osprotocol._values.annex import annex_for, notes_in, without_annex
+from osprotocol._values.annex import metadata_for, notes_in, without_metadata
 from osprotocol._values.json import encode
 from osprotocol._values.large import large_value_in, value_in
 from osprotocol._values.redaction import SECRETS
@@ -29,8 +29,8 @@ def read_state(reader: Reader, key: int) -> bytes:
     reader.prefetch("value_parts", (large[:1] for _, large in events if large))
     for event, large in events:
         text = str(value_in(event.value or "", "value")) if large is None else reader.value(large[0]).decode()
-        fields.append(f"{encode(event.name)}:{without_annex(text)}")
+        fields.append(f"{encode(event.name)}:{without_metadata(text)}")
         if found := notes_in(text):
             notes[event.name], secrets[event.name] = found, found.pop(SECRETS, {})
-    annex = annex_for({"fields": notes, SECRETS: {"properties": secrets}}) if notes else ""
-    return f"{{{','.join(fields)}}}{annex}".encode()
+    metadata = metadata_for({"fields": notes, SECRETS: {"properties": secrets}}) if notes else ""
+    return f"{{{','.join(fields)}}}{metadata}".encode()

@@ -38,7 +38,7 @@ from osprotocol._lifecycle.state import (
     RunState,
     made_of,
 )
-from osprotocol._store.altered import Altered
+from osprotocol._store.altered import DirtyRun
 from osprotocol._store.audit import LOCAL, AuditRecord, append_to_chain, record_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.quorum import with_eligibility
@@ -185,13 +185,13 @@ class Transaction(ABC):
         self.replies_since = now - REPLY_KEPT_US
         self.claimed: list[tuple[RunState, list[Event]]] = []
         self._cache = cache
-        self._runs: dict[int, Altered] = {}
+        self._runs: dict[int, DirtyRun] = {}
         self._loaded: dict[int, RunState] = {}
         self._rows: list[tuple[int, Event]] = []
         self._requests: dict[int, RequestState] = {}
         self._logs: list[LogRow] = []
         # The changes of the current operation, to undo them if it is rejected.
-        self._undo: list[tuple[Altered, RunState | None, int, bool]] = []
+        self._undo: list[tuple[DirtyRun, RunState | None, int, bool]] = []
         self._staged_requests: list[RequestState] = []
         self._audit: list[AuditRecord] = []
         self._staged_audit: list[AuditRecord] = []
@@ -503,7 +503,7 @@ class Transaction(ABC):
         key = state.key
         altered = self._runs.get(key)
         if altered is None:
-            altered = self._runs[key] = Altered(state, before, state.event == len(events))
+            altered = self._runs[key] = DirtyRun(state, before, state.event == len(events))
             self._undo.append((altered, None, 0, False))
         else:
             self._undo.append((altered, altered.state, len(altered.events), altered.is_rewritten))
@@ -645,11 +645,11 @@ class Transaction(ABC):
         self._staged_logs = ()
 
     @property
-    def altered(self) -> Iterable[Altered]:
+    def altered(self) -> Iterable[DirtyRun]:
         """The runs that the transaction has changed so far."""
         return self._runs.values()
 
-    def altered_in_queues(self, *lines: str) -> list[Altered]:
+    def dirty_runs_in_queues(self, *lines: str) -> list[DirtyRun]:
         """Return the runs with changed rows that are or were in one of some queues."""
         keys = {key: None for line in lines for key in self._keys_by_queue.get(line, ())}
         return [self._runs[key] for key in keys if key in self._runs]

@@ -25,7 +25,7 @@ from osprotocol.errors import InvalidValueError
 Notes: TypeAlias = dict[str, Any]
 """Decoded type metadata: a tree shaped like the value, such as ``{"fields": {"size": {"as": "tuple"}}}``."""
 
-ANNEX_CHARACTERS: Final = " \t"
+METADATA_CHARACTERS: Final = " \t"
 """The characters that type metadata consists of, for SQL that separates the metadata from the JSON."""
 _LAST: Final = frozenset((" ", "\t", b" ", b"\t"))
 """The possible last characters of a text with type metadata, as `str` and as `bytes`."""
@@ -48,36 +48,38 @@ _SKIPPING = json.JSONDecoder(parse_int=len, parse_float=len)
 ones."""
 
 
-class Annexed(NamedTuple):
+class ValueWithMetadata(NamedTuple):
     """Parsed JSON data from an HTTP request, together with the encoded type metadata that came with it."""
 
     data: Any
-    annex: str
+    metadata: str
 
 
-def annex_for(notes: Notes | None) -> str:
+def metadata_for(notes: Notes | None) -> str:
     """Encode notes as type metadata, to append to a value's JSON. Return an empty string if there are no notes."""
     if not notes:
         return ""
     notes_json = to_json(notes)
     # Long notes bypass the cache, which would keep them in memory.
-    return _annex_with(notes_json) if len(notes_json) <= _CACHED_BYTES else _annex_with.__wrapped__(notes_json)
+    return (
+        _encode_metadata(notes_json) if len(notes_json) <= _CACHED_BYTES else _encode_metadata.__wrapped__(notes_json)
+    )
 
 
 @lru_cache(maxsize=256)  # values of one type mostly have the same notes
-def _annex_with(notes_json: bytes) -> str:
+def _encode_metadata(notes_json: bytes) -> str:
     """Compress the JSON of notes, and encode the result as whitespace."""
     compressor = zlib.compressobj(wbits=_WINDOW, zdict=_WORDS)
     return unpack(compressor.compress(notes_json) + compressor.flush())
 
 
-def pack(annex: str) -> bytes:
+def pack(metadata: str) -> bytes:
     """Convert type metadata from whitespace to bytes, which are the deflated notes.
 
     Raises:
         ValueError: the metadata is damaged.
     """
-    bits = annex[len(_MARK) :].translate(_TO_BITS)
+    bits = metadata[len(_MARK) :].translate(_TO_BITS)
     try:
         return int(bits, 2).to_bytes(len(bits) // 8)
     except OverflowError as error:
@@ -89,17 +91,17 @@ def unpack(deflated: bytes) -> str:
     return _MARK + f"{int.from_bytes(deflated):0{8 * len(deflated)}b}".translate(_TO_BLANKS)
 
 
-def has_annex(text: str | bytes) -> bool:
+def has_metadata(text: str | bytes) -> bool:
     """Return whether a stored value has type metadata. No other JSON that we write ends with whitespace."""
     return text[-1:] in _LAST
 
 
-def contains_annex(text: str | bytes) -> bool:
+def contains_metadata(text: str | bytes) -> bool:
     """Return whether any value in a JSON text has type metadata, including a value nested in an object or list."""
     return _MARK in text if isinstance(text, str) else _MARK_BYTES in text
 
 
-def annex_of(text: str | bytes | None) -> str:
+def metadata_of(text: str | bytes | None) -> str:
     """Return the type metadata at the end of a JSON text, or an empty string if there is none."""
     if text is None or text[-1:] not in _LAST:
         return ""
@@ -108,7 +110,7 @@ def annex_of(text: str | bytes | None) -> str:
     return whitespace if whitespace.startswith(_MARK) else ""
 
 
-def without_annex(data: AnyStr) -> AnyStr:
+def without_metadata(data: AnyStr) -> AnyStr:
     """Return a stored value's JSON without its type metadata."""
     return data.rstrip()
 
@@ -119,12 +121,12 @@ def notes_in(text: str | bytes) -> Notes:
     Raises:
         ValueError: the metadata is damaged.
     """
-    annex = annex_of(text)
-    if len(annex) <= len(_MARK):
+    metadata = metadata_of(text)
+    if len(metadata) <= len(_MARK):
         return {}
     try:
         # Metadata can come from outside, so the size that it may inflate to is limited.
-        notes = from_json(zlib.decompressobj(_WINDOW, _WORDS).decompress(pack(annex), limits.VALUE_BYTES))
+        notes = from_json(zlib.decompressobj(_WINDOW, _WORDS).decompress(pack(metadata), limits.VALUE_BYTES))
     except zlib.error as error:
         raise ValueError(str(error)) from None
     if not isinstance(notes, dict):
@@ -132,7 +134,7 @@ def notes_in(text: str | bytes) -> Notes:
     return notes
 
 
-def annex_of_field(text: str, name: str) -> str:
+def metadata_of_field(text: str, name: str) -> str:
     """Return the type metadata that one field of a stored answer needs to be stored as a value of its own.
 
     Args:
@@ -148,7 +150,7 @@ def annex_of_field(text: str, name: str) -> str:
         field_notes = notes.get("fields", {}).get(name, {}) | {key: True for key in notes if key == "exact"}
         # The layout says where the classes are. Under ".", it has a layout for each key of the outermost dict.
         layout, *other_provenance = notes.get(PROVENANCE, [{}])
-        return annex_for(
+        return metadata_for(
             field_notes | ({PROVENANCE: [layout["."][name], *other_provenance]} if name in layout.get(".", ()) else {})
         )
     except (ValueError, AttributeError, TypeError) as error:

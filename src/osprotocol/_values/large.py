@@ -16,7 +16,7 @@ from typing import Any, Final, TypeGuard
 
 from pydantic_core import from_json
 
-from osprotocol._values.annex import annex_of
+from osprotocol._values.annex import metadata_of
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.redaction import hide, mark_of
 
@@ -136,7 +136,7 @@ def value_in(text: str, name: str) -> str | bytes:
         name: the key of the record's last field.
     """
     # Decoding drops the type metadata, which stands just before the record's closing brace.
-    return text.data if isinstance(text, Large) else encode(decode(text)[name]) + annex_of(text[:-1])
+    return text.data if isinstance(text, Large) else encode(decode(text)[name]) + metadata_of(text[:-1])
 
 
 def expanded(text: str) -> str | bytes:

@@ -27,7 +27,7 @@ from typing import Any, Final
 from pydantic_core import from_json, to_json
 
 from osprotocol._foundation import limits
-from osprotocol._values.annex import annex_of, contains_annex, notes_in, pack, spans_in, split_json, unpack
+from osprotocol._values.annex import contains_metadata, metadata_of, notes_in, pack, spans_in, split_json, unpack
 from osprotocol._values.serialization.restoration import may_depend_on_key_order
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
@@ -41,18 +41,18 @@ _WHAT: Final = "the notes field"
 """How errors name the field."""
 
 
-def annexed_values(body: bytes) -> dict[str, str]:
+def values_with_metadata(body: bytes) -> dict[str, str]:
     """Return the text of each user value in a body that is followed by type metadata, by JSON Pointer.
 
     The body must be a valid JSON object.
     """
-    if not contains_annex(body):
+    if not contains_metadata(body):
         return {}
     parts = split_json(body.decode())
     text_by_name: dict[str, Any] = dict(zip(map(json.loads, parts[::2]), parts[1::2], strict=True))
     if text_by_name.get(LIST_FIELD, "").startswith("["):
         text_by_name[LIST_FIELD] = split_json(text_by_name[LIST_FIELD])
-    return {pointer: text for pointer, text in _values_in(text_by_name).items() if annex_of(text)}
+    return {pointer: text for pointer, text in _values_in(text_by_name).items() if metadata_of(text)}
 
 
 def with_notes(body: bytes, text_by_pointer: Mapping[str, str | bytes]) -> bytes:
@@ -64,7 +64,7 @@ def with_notes(body: bytes, text_by_pointer: Mapping[str, str | bytes]) -> bytes
     """
     entries = {}
     for pointer, text in text_by_pointer.items():
-        if annex_of(text):
+        if metadata_of(text):
             with suppress(ValueError):  # damaged metadata must not make its run unreadable
                 entries[pointer] = _entry_for(text)
     if not entries:
@@ -95,14 +95,14 @@ def without_notes(body: bytes) -> bytes:
 def without_named_notes(fields: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a parsed response without the entries in ``notes`` whose key is a name instead of a JSON Pointer.
 
-    Such entries are not type metadata, and `annexes_in` would reject them.
+    Such entries are not type metadata, and `metadata_in` would reject them.
     """
     if not fields.get(NOTES):
         return fields
     return {**fields, NOTES: {key: entry for key, entry in fields[NOTES].items() if key.startswith("/")}}
 
 
-def annexes_in(body: bytes, fields: Mapping[str, Any]) -> dict[str, str]:
+def metadata_in(body: bytes, fields: Mapping[str, Any]) -> dict[str, str]:
     """Return the type metadata of a body's values by JSON Pointer.
 
     The metadata comes from the ``notes`` field, or from the whitespace after each value if that field is absent or
@@ -118,23 +118,23 @@ def annexes_in(body: bytes, fields: Mapping[str, Any]) -> dict[str, str]:
     """
     entries = fields.get(NOTES)
     if not entries:
-        return {pointer: annex_of(text) for pointer, text in annexed_values(body).items()}
+        return {pointer: metadata_of(text) for pointer, text in values_with_metadata(body).items()}
     # A base64 character holds six bits, and each bit becomes a character of whitespace.
     size = 6 * sum(len(entry.partition(".")[0]) for entry in entries.values())
     if size > limits.VALUE_BYTES:
         raise LimitExceededError(_WHAT, size, "VALUE_BYTES", limits.VALUE_BYTES)
     value_by_pointer = _values_in(fields)
-    annex_by_pointer = {}
+    metadata_by_pointer = {}
     for pointer, entry in entries.items():
         if pointer not in value_by_pointer:
             raise _invalid(pointer, "names no value of this body")
         try:
-            annex_by_pointer[pointer] = _apply_entry(entry, value_by_pointer[pointer])
+            metadata_by_pointer[pointer] = _apply_entry(entry, value_by_pointer[pointer])
         except _OtherKeysError:
             raise _invalid(pointer, "is for a value with other keys; a gateway must not add or remove any") from None
         except (ValueError, zlib.error):
             raise _invalid(pointer, "is damaged; pass it on unchanged, or leave it out") from None
-    return annex_by_pointer
+    return metadata_by_pointer
 
 
 class _OtherKeysError(Exception):
@@ -155,9 +155,9 @@ def _values_in(fields: Mapping[str, Any]) -> dict[str, Any]:
 
 def _entry_for(text: str | bytes) -> str:
     """Build the entry, ``METADATA`` or ``METADATA.ORDER``, for the text of a value that has type metadata."""
-    annex = annex_of(text)
-    parts = [pack(annex)]
-    if may_depend_on_key_order(notes_in(annex)):
+    metadata = metadata_of(text)
+    parts = [pack(metadata)]
+    if may_depend_on_key_order(notes_in(metadata)):
         parts.append(_key_order_of(from_json(text)))
     return b".".join(map(b64encode, parts)).decode()
 
@@ -165,12 +165,12 @@ def _entry_for(text: str | bytes) -> str:
 def _apply_entry(entry: str, value: Any) -> str:
     """Return the type metadata in an entry, and restore the order of the keys in `value` if the entry has one."""
     packed, _, order = entry.partition(".")
-    annex = unpack(b64decode(packed, validate=True))
-    if not notes_in(annex):
+    metadata = unpack(b64decode(packed, validate=True))
+    if not notes_in(metadata):
         raise ValueError("it has no notes")
     if order:
         _restore_key_order(value, b64decode(order, validate=True))
-    return annex
+    return metadata
 
 
 def _key_order_of(value: Any) -> bytes:

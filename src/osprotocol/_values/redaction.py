@@ -23,7 +23,7 @@ from typing import Any
 
 from pydantic_core import from_json, to_json
 
-from osprotocol._values.annex import annex_for, notes_in
+from osprotocol._values.annex import metadata_for, notes_in
 from osprotocol._values.schemas.reader import Schema, child_branches, schemas_at
 
 MASK = "[redacted]"
@@ -110,7 +110,7 @@ def redact(value: Any, *, fully: bool, schema: Mapping[str, Any] | None = None) 
 
 def with_mark(text: str, secrets_schema: Schema | None) -> str:
     """Return a value's JSON with a secrets schema added to its type metadata. An empty schema changes nothing."""
-    return text.rstrip() + annex_for(notes_in(text) | {SECRETS: secrets_schema}) if secrets_schema else text
+    return text.rstrip() + metadata_for(notes_in(text) | {SECRETS: secrets_schema}) if secrets_schema else text
 
 
 def mark_of(text: str | bytes | None) -> Schema | None:

@@ -9,7 +9,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, GetPydanticSc
 from pydantic_core import core_schema
 
 from osprotocol._foundation.clock import from_datetime, to_iso
-from osprotocol._values.annex import annex_of
+from osprotocol._values.annex import metadata_of
 from osprotocol.protocol._camel import to_camel
 
 Instant = Annotated[
@@ -57,8 +57,8 @@ class Wire(BaseModel):
 
     def _with_annex_of(self, text: str | bytes | None) -> Self:
         """Give a new model the annex of a stored value, or of a record's last field, and return that model."""
-        if annex := annex_of(text.removesuffix("}") if isinstance(text, str) else text):
-            vars(self)["_annexes"] = (*self._annexes, annex)
+        if metadata := metadata_of(text.removesuffix("}") if isinstance(text, str) else text):
+            vars(self)["_annexes"] = (*self._annexes, metadata)
         return self
 
     def to_wire(self) -> dict[str, Any]:

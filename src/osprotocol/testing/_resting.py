@@ -108,7 +108,7 @@ class FixtureMember(Member):
         worker.claimer.on_joined()
         if queues:
             for attempt in list(worker.attempts.values()):
-                attempt.residence.park()
+                attempt.eviction.park()
 
     def _claim_unless_ceded(self, transaction: Any, key: int) -> None:
         if self._ceded:

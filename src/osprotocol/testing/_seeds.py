@@ -156,7 +156,7 @@ async def _let_runs_rest(engine: Any) -> None:
         engine.catch_up()
         if activity.is_quiet:
             for attempt in list(engine.worker.attempts.values()):
-                attempt.residence.park()
+                attempt.eviction.park()
         await asyncio.sleep(_POLL_S)
         quiet_polls = quiet_polls + 1 if activity.is_quiet else 0
 

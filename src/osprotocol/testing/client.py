@@ -198,7 +198,7 @@ async def drop(engine: Any) -> None:
     tasks = [task for attempt in attempts for task in attempt.scheduler.branches]
     engine.worker.warm.clear()
     for attempt in attempts:
-        attempt.residence.fence()
+        attempt.eviction.fence()
     spawned = [*engine.worker.tasks.pending, *engine.callbacks._runners.values()]
     for task in spawned:
         task.cancel()

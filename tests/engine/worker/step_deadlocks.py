@@ -165,7 +165,7 @@ async def until_queued(client, count: int = 1) -> None:
 async def assert_never_stuck(client) -> None:
     """Let the worker check twice after a step was queued: the first check may have begun before."""
     await until_queued(client)
-    checker, checks = engine_of(client)._membership._jams, []
+    checker, checks = engine_of(client)._membership._starvation_detector, []
     own_check = checker.check
 
     async def counted():

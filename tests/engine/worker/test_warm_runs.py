@@ -81,7 +81,7 @@ async def park(client):
     """As when the linger time is over."""
     await client.clock.settle()
     for attempt in list(client._engine.worker.attempts.values()):
-        attempt.residence.park()
+        attempt.eviction.park()
     await client.clock.settle()
 
 

@@ -74,7 +74,7 @@ class World:
         self.on_commit: Callable[[Node, CommitBatch], None] = lambda node, group: None
         self.on_turn: Callable[[Node], None] = lambda node: None
         self._instant = START_US, 0
-        self._agenda: list[tuple[int, int, Callable[[], None]]] = []
+        self._outcome_queue: list[tuple[int, int, Callable[[], None]]] = []
         self._order = itertools.count()
         self._deferred: list[Any] = []
         self._priorities: dict[int, float] | None = None
@@ -96,7 +96,7 @@ class World:
 
     def at(self, when_us: int, what: Callable[[], None]) -> None:
         """Something that happens at that instant, whatever the processes do."""
-        heapq.heappush(self._agenda, (when_us, next(self._order), what))
+        heapq.heappush(self._outcome_queue, (when_us, next(self._order), what))
 
     def after(self, us: int, what: Callable[[], None]) -> None:
         self.at(self.now_us + us, what)
@@ -183,8 +183,8 @@ class World:
         return True
 
     def _step(self) -> bool:
-        while self._agenda and self._agenda[0][0] <= self.now_us:
-            heapq.heappop(self._agenda)[2]()
+        while self._outcome_queue and self._outcome_queue[0][0] <= self.now_us:
+            heapq.heappop(self._outcome_queue)[2]()
             self._close_dead()
         ready, now_us = [], self.now_us
         for node in self.nodes:
@@ -230,7 +230,7 @@ class World:
         return first
 
     def _pass_time(self) -> bool:
-        instants = [self._agenda[0][0]] if self._agenda else []
+        instants = [self._outcome_queue[0][0]] if self._outcome_queue else []
         for node in self.nodes:
             if not node.is_dead:
                 due = self.now_us if node.loop.has_ready else node.loop.next_due_us

@@ -22,7 +22,7 @@ from osprotocol._foundation.ids import Ids
 from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.hosting import hosted as hosting
-from osprotocol._runtime.rehearsal import Rehearsal
+from osprotocol._runtime.rehearsal import ReplayTrial
 from osprotocol._sqlite.replay_check import ReplayResult, check_replays
 from osprotocol.workflow import known_workflows
 from tests.crash.clock import START_US, ManualClock
@@ -153,7 +153,7 @@ class _Worker(Process):
 
 def _is_guessing() -> bool:
     attempt = executing_attempt.get()
-    if not isinstance(attempt, Rehearsal):
+    if not isinstance(attempt, ReplayTrial):
         return False
     is_of_failed_attempt = any(one.claim.phase is Phase.LOADING for one in attempt.worker.attempts.values())
     return bool(attempt.differences or attempt.assumed or is_of_failed_attempt)

@@ -8,7 +8,7 @@ import pytest
 from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.calls.compare import Matcher
 from osprotocol._runtime.calls.describe import Caller, DescribedStep
-from osprotocol._runtime.calls.identity import Likeness
+from osprotocol._runtime.calls.identity import MatchResult
 from osprotocol._runtime.calls.mismatch import difference_of
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.reader import read_journal
@@ -21,7 +21,7 @@ def pay(account: str, cents: int) -> int:
 
 
 def caller_of(*records, code="old"):
-    workflow = SimpleNamespace(function=pay, code=code, _edition=code, version=None, _is_task=False)
+    workflow = SimpleNamespace(function=pay, code=code, _source_version=code, version=None, _is_task=False)
     history, hosting = read_journal(events_of(*records)), ContextVar("hosting", default=None)
     return Caller(workflow, "run", history, ReplayCursor(history), SimpleNamespace(seen=0), copy_context(), hosting)
 
@@ -58,7 +58,7 @@ def test_only_changed_code_may_replace_a_step_and_only_one_without_an_outcome(re
     assert Matcher(caller).compare("1", payment(caller, cents=6)).may_replace == may
 
 
-@pytest.mark.parametrize(("cents", "likeness"), [(5, Likeness.SAME), (6, None)])
+@pytest.mark.parametrize(("cents", "likeness"), [(5, MatchResult.SAME), (6, None)])
 def test_a_retry_finds_the_same_call_at_another_position(cents, likeness):
     caller = caller_of(PAID, OFFERED)
     found = Matcher(caller).find_reusable(payment(caller, "3", cents))

@@ -3,7 +3,7 @@
 import pytest
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.core.agenda import Agenda, Moment
+from osprotocol._runtime.core.agenda import Moment, OutcomeQueue
 from osprotocol._runtime.core.branches import Branch, Wait
 from tests.runtime.rig import Rig
 
@@ -11,18 +11,18 @@ from tests.runtime.rig import Rig
 @pytest.mark.parametrize(("pause_at", "sent"), [(None, ["early", "timer", "late"]), (1, [])])
 async def test_outcomes_enter_the_journal_by_their_times_unless_the_run_is_paused(pause_at, sent):
     rig = Rig(pause_at=pause_at)
-    agenda, branch = Agenda(rig.journal, rig.gate), Branch("", None, None)
-    agenda.add(Moment(30), branch, Wait(), c.Entry("late"), None)
-    agenda.add_timer(20, 0, 0, branch, Wait(), c.Entry("timer"))
-    agenda.add(Moment(10), branch, Wait(), c.Entry("early"), None)
-    agenda.deliver_next()
+    outcome_queue, branch = OutcomeQueue(rig.journal, rig.barrier), Branch("", None, None)
+    outcome_queue.add(Moment(30), branch, Wait(), c.Entry("late"), None)
+    outcome_queue.add_timer(20, 0, 0, branch, Wait(), c.Entry("timer"))
+    outcome_queue.add(Moment(10), branch, Wait(), c.Entry("early"), None)
+    outcome_queue.deliver_next()
     assert rig.sent == sent
 
 
 async def test_a_parked_run_wakes_for_its_first_timer():
     rig = Rig()
-    agenda = Agenda(rig.journal, rig.gate)
+    outcome_queue = OutcomeQueue(rig.journal, rig.barrier)
     for until in (30, 20):
-        agenda.add_timer(until, 0, 0, Branch("", None, None), Wait())
-    rig.residence.park()
+        outcome_queue.add_timer(until, 0, 0, Branch("", None, None), Wait())
+    rig.eviction.park()
     assert rig.writes[0].command.wake_at == 20

@@ -10,9 +10,9 @@ from tests.runtime.rig import Rig
 
 async def test_a_cancel_holds_the_attempt_until_it_is_delivered():
     await (rig := Rig(cancel="cancelling")).start()
-    before = rig.gate.holds
+    before = rig.barrier.holds
     rig.cancellation.deliver(live=True)
-    assert (before, rig.gate.holds) == ({"cancel"}, set())
+    assert (before, rig.barrier.holds) == ({"cancel"}, set())
 
 
 @pytest.mark.parametrize(("live", "sent"), [(True, ["cancel.delivered"]), (False, [])])
@@ -39,7 +39,7 @@ async def test_a_stopped_thread_keeps_the_attempt_busy_until_it_ends():
 
 
 def stage_of(rig):
-    return rig.gate.is_cancel_pending, rig.gate.is_cancel_held_back
+    return rig.barrier.is_cancel_pending, rig.barrier.is_cancel_held_back
 
 
 @pytest.mark.parametrize(("cancel", "is_pending"), [("none", False), ("asked", False), ("cancelling", True)])
@@ -79,12 +79,12 @@ async def test_a_delivered_cancel_is_neither_pending_nor_held_back(monkeypatch):
 async def test_a_cancel_stays_held_back_when_only_its_clock_has_ended(monkeypatch):
     rig = await with_cancel_held_back(monkeypatch)
     rig.cancellation.clock.end_shield()
-    assert (rig.gate.is_cancel_held_back, rig.cancellation.clock.is_timing_shield) == (True, False)
+    assert (rig.barrier.is_cancel_held_back, rig.cancellation.clock.is_timing_shield) == (True, False)
 
 
 async def test_a_run_is_not_parked_while_its_cancel_is_held_back(monkeypatch):
     rig = await with_cancel_held_back(monkeypatch)
-    rig.residence.park()
+    rig.eviction.park()
     assert rig.claim.phase == "executing"
 
 
@@ -92,7 +92,7 @@ async def test_a_run_is_not_parked_while_its_cancel_is_held_back(monkeypatch):
 async def test_a_wait_for_a_limit_keeps_only_a_cancelled_run_in_memory(cancel, phase):
     branch = await (rig := Rig(cancel=cancel)).start()
     with rig.cancellation.waiting_for_limit(branch):
-        rig.residence.park()
+        rig.eviction.park()
     assert rig.claim.phase == phase
 
 
@@ -100,5 +100,5 @@ async def test_a_cancelled_run_is_parked_after_its_wait_for_a_limit():
     branch = await (rig := Rig(cancel="cancelling")).start()
     with rig.cancellation.waiting_for_limit(branch):
         pass
-    rig.residence.park()
+    rig.eviction.park()
     assert rig.claim.phase == "unwinding"

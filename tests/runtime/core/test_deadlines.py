@@ -102,8 +102,8 @@ async def test_a_cleanup_that_sleeps_keeps_its_deadline(sleep_s, expected):
         await run.cancel()
         for _ in range(10):
             await client.clock.advance(1)
-            for residence in [*client._engine.worker._lingering.values()]:  # as its timer does, in real time
-                residence.park()
+            for eviction in [*client._engine.worker._lingering.values()]:  # as its timer does, in real time
+                eviction.park()
         assert (await run.wait(), effects) == ("cancelled", expected)
 
 

@@ -25,7 +25,7 @@ async def test_code_may_not_return_with_an_unawaited_operation():
 
 @pytest.mark.parametrize(("signals", "ignores"), [(10, False), (100, True)])
 async def test_code_that_swallows_many_signals_is_given_up(signals, ignores):
-    (rig := Rig()).residence.fence()
+    (rig := Rig()).eviction.fence()
     for _ in range(signals):
         with pytest.raises(Unwind):
             rig.diagnostics.reject_operation()

@@ -6,7 +6,7 @@ import pytest
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.signals import Unwind
-from osprotocol._runtime.stored.markers import CountedDraws
+from osprotocol._runtime.stored.markers import CountedGeneratedValues
 from osprotocol.errors import FencedError, StorageFullError
 from tests.runtime.rig import Rig, completed
 
@@ -25,23 +25,23 @@ async def test_outcomes_are_replayed_in_the_order_of_the_journal():
 async def test_an_effect_waits_for_an_outcome_that_the_code_has_seen():
     rig = Rig()
     await rig.start(lambda branch: rig.journal.conclude(branch, OUTCOME))
-    assert rig.out.durable < rig.out.seen
+    assert rig.write_buffer.durable < rig.write_buffer.seen
 
 
 async def test_an_outcome_that_waits_for_its_turn_counts_once_it_is_delivered():
     rig = Rig(pause_at=1)
     branch = await rig.start(lambda one: rig.journal.conclude(one, OUTCOME))
-    before = rig.out.seen
+    before = rig.write_buffer.seen
     rig.scheduler.resolve(*rig.scheduler.deliveries.popleft())
     await branch.task
-    assert (before, rig.out.seen) == (0, 1)
+    assert (before, rig.write_buffer.seen) == (0, 1)
 
 
 async def test_a_sync_ends_with_the_last_write_that_was_seen():
     rig, states = Rig(), []
     rig.journal.record(OUTCOME)
-    rig.out.send(c.TimerDue())
-    wait = rig.out.when_synced()
+    rig.write_buffer.send(c.TimerDue())
+    wait = rig.write_buffer.when_synced()
     while rig.writes:
         rig.commit()
         states.append(wait.done())
@@ -56,7 +56,7 @@ async def test_a_rejected_write_fences_the_attempt(error, releases):
 
 
 async def test_a_fenced_attempt_records_nothing():
-    (rig := Rig()).residence.fence()
+    (rig := Rig()).eviction.fence()
     with pytest.raises(Unwind):
         rig.journal.record(OUTCOME)
 
@@ -64,7 +64,7 @@ async def test_a_fenced_attempt_records_nothing():
 async def test_a_marker_is_recorded_once_and_after_its_format():
     rig = Rig()
     for _ in range(2):
-        rig.journal.mark("1", CountedDraws())
+        rig.journal.mark("1", CountedGeneratedValues())
     assert rig.sent == ["RequireFormat", "patch.taken"]
 
 

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from osprotocol._runtime.core.agenda import Agenda, Moment
+from osprotocol._runtime.core.agenda import Moment, OutcomeQueue
 from osprotocol._runtime.core.branches import Branch, Wait
 from tests.runtime.rig import Rig, completed
 
@@ -32,8 +32,10 @@ WORK = {
     "queued outcome": lambda rig, branch: rig.scheduler.queue(branch.wait, None),
     "paused outcome": queue_outcome_and_pause,
     "branch at the gate": lambda rig, branch: rig.gate.enqueue(branch),
-    "arrived outcome": lambda rig, branch: Agenda(rig.journal, rig.gate).add(Moment(1), branch, Wait(), None, None),
-    "timer": lambda rig, branch: Agenda(rig.journal, rig.gate).add_timer(1, 0, 0, branch, Wait()),
+    "arrived outcome": lambda rig, branch: OutcomeQueue(rig.journal, rig.gate).add(
+        Moment(1), branch, Wait(), None, None
+    ),
+    "timer": lambda rig, branch: OutcomeQueue(rig.journal, rig.gate).add_timer(1, 0, 0, branch, Wait()),
     "moving host": lambda rig, branch: branch.host(SimpleNamespace(may_continue=True)),
     "waiting host": lambda rig, branch: branch.host(SimpleNamespace(may_continue=False)),
     "halt": lambda rig, branch: rig.gate.halt(),
@@ -86,7 +88,7 @@ async def test_an_awaited_outcome_is_work_besides_slots():
 
 async def test_timers_no_longer_count_once_they_are_not_watched():
     rig = Rig()
-    Agenda(rig.journal, rig.gate).add_timer(20, 0, 0, BRANCH, Wait())
+    OutcomeQueue(rig.journal, rig.gate).add_timer(20, 0, 0, BRANCH, Wait())
     before = rig.pending_work.wake_at
     rig.pending_work.watch(None)
     assert (before, rig.pending_work.wake_at) == (20, None)

@@ -3,29 +3,29 @@
 import pytest
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.core.residence import Residence
+from osprotocol._runtime.core.residence import Eviction
 from osprotocol._runtime.signals import Unwind
 from tests.runtime.rig import Rig
 
 
 @pytest.mark.parametrize(("requests", "phase", "sent"), [(0, "executing", []), (1, "awaiting", ["Yield"])])
 async def test_a_lingering_run_yields_only_for_people(requests, phase, sent):
-    (rig := Rig(open_requests=requests)).residence.rest()
+    (rig := Rig(open_requests=requests)).eviction.rest()
     assert (rig.claim.phase, rig.sent) == (phase, sent)
 
 
 async def test_a_run_that_continues_is_activated_once():
-    (rig := Rig(open_requests=1)).residence.rest()
-    rig.residence.activate()
-    rig.residence.activate()
+    (rig := Rig(open_requests=1)).eviction.rest()
+    rig.eviction.activate()
+    rig.eviction.activate()
     assert (rig.sent, rig.owner.on_attempt_active.call_count) == (["Yield", "Activate"], 1)
 
 
 @pytest.mark.parametrize("reason", ["shutdown", "queue"])
 async def test_a_run_that_its_worker_holds_does_not_linger(reason):
     branch = await (rig := Rig()).start()
-    rig.gate.hold(reason)
-    rig.residence.rest()
+    rig.barrier.hold(reason)
+    rig.eviction.rest()
     assert (type(await branch.task), rig.writes[0].command.release) == (Unwind, True)
 
 
@@ -33,20 +33,20 @@ async def test_a_run_that_its_worker_holds_does_not_linger(reason):
 async def test_no_copy_is_kept_during_a_verdict(is_judging, phase):
     rig = Rig()
     rig.owner.keep_warm.return_value = True
-    rig.residence.set_judging("timeout", is_judging)
-    rig.residence.park()
+    rig.eviction.set_judging("timeout", is_judging)
+    rig.eviction.park()
     assert rig.claim.phase == phase
 
 
 async def test_a_busy_run_is_not_parked():
     (rig := Rig()).scheduler.expect(is_busy=True, for_outcome=False)
-    rig.residence.park()
+    rig.eviction.park()
     assert (rig.claim.phase, rig.sent) == ("executing", [])
 
 
-@pytest.mark.parametrize(("way", "sent"), [(Residence.park_now, ["Record", "Yield"]), (Residence.fence, [])])
+@pytest.mark.parametrize(("way", "sent"), [(Eviction.park_now, ["Record", "Yield"]), (Eviction.fence, [])])
 async def test_an_unbegun_step_is_withdrawn_unless_the_run_is_lost(way, sent):
     branch = await (rig := Rig()).start()
-    rig.out.set_starting(branch, c.Entry("step.started", "1"))
-    way(rig.residence)
+    rig.write_buffer.set_starting(branch, c.Entry("step.started", "1"))
+    way(rig.eviction)
     assert rig.sent == sent

@@ -50,5 +50,5 @@ async def test_nothing_is_delivered_until_all_paced_actions_have_run():
 
 
 async def test_an_attempt_whose_code_never_began_is_let_go_when_it_unwinds():
-    (rig := Rig()).residence.fence()
+    (rig := Rig()).eviction.fence()
     assert rig.scheduler.pump is not rig.pump

@@ -4,10 +4,10 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import (
     CallDetails,
     Fingerprint,
+    IdenticalCall,
     IdentityDigests,
     IdentityFlags,
     Passing,
-    Twin,
     format_fingerprint,
     pack_parts,
     parse_details,
@@ -31,9 +31,11 @@ DETAILS = {
     "": CallDetails(),
     "@(": CallDetails({}),
     "@(lost": CallDetails({"lost": Passing()}),
-    "@(order currency=@#b1c8": CallDetails({"order": Passing(), "currency": Passing(is_keyword=True)}, draws="b1c8"),
-    "@(order:1f0c@lost@#?": CallDetails({"order": Passing(digest="1f0c")}, lost_race=True, draws="?"),
-    "@k,1+,t,n,b,1,,,2": CallDetails(twins=(Twin("k", "1+", "t", "n", "b", "1", "", "", "2"),)),
+    "@(order currency=@#b1c8": CallDetails(
+        {"order": Passing(), "currency": Passing(is_keyword=True)}, generated_values="b1c8"
+    ),
+    "@(order:1f0c@lost@#?": CallDetails({"order": Passing(digest="1f0c")}, lost_race=True, generated_values="?"),
+    "@k,1+,t,n,b,1,,,2": CallDetails(identical_calls=(IdenticalCall("k", "1+", "t", "n", "b", "1", "", "", "2"),)),
 }
 
 
@@ -61,7 +63,7 @@ def test_a_record_passes_on_details_that_it_does_not_know():
 
 def test_unknown_details_outlast_a_reuse():
     record = Recorded("step", "pay", f"{ALL}~@unknown")
-    record.add_draws("b1c8")
+    record.add_generated_values("b1c8")
     assert record.stored_digest == f"{ALL}~@unknown@#b1c8"
 
 

@@ -4,21 +4,21 @@ import pytest
 
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.stored import markers as m
-from osprotocol._runtime.stored.fingerprints import Twin
+from osprotocol._runtime.stored.fingerprints import IdenticalCall
 from tests.runtime.rig import events_of
 
 MARKERS = {
     "osprotocol cleanup": m.Cleanup(),
     "osprotocol finishing": m.FinishingStep(),
     "osprotocol resolved": m.ResolvedClauses(),
-    "osprotocol draws": m.CountedDraws(),
+    "osprotocol draws": m.CountedGeneratedValues(),
     "osprotocol unread": m.UnreadAnswer(),
     "osprotocol rejection": m.QuestionedRejection(),
     "osprotocol first step": m.FirstStep(),
     "osprotocol checkpoints import orders": m.SavesCheckpoints("import orders"),
     "osprotocol declined fee": m.DeclinedPatch("fee"),
     "osprotocol old fee": m.OldCode("fee"),
-    "osprotocol job @k,a b,t,n,b,1,,,2": m.HostedJob(Twin("k", "a b", "t", "n", "b", "1", "", "", "2")),
+    "osprotocol job @k,a b,t,n,b,1,,,2": m.HostedJob(IdenticalCall("k", "a b", "t", "n", "b", "1", "", "", "2")),
     "osprotocol swap 2 4.1.1": m.Swap(2, "4.1.1"),
     "osprotocol agents 1f0c": m.AdapterPath("1f0c"),
     "osprotocol verdict 1f0c 1": m.Verdict("1f0c", 1),

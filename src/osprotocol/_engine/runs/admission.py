@@ -21,7 +21,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import hold_on
 from osprotocol._lifecycle.policy import Quota, parse_policy
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
-from osprotocol._store.altered import Altered
+from osprotocol._store.altered import DirtyRun
 from osprotocol._store.queries import scalar
 from osprotocol._store.reader import Rows
 from osprotocol._store.transaction import Transaction
@@ -113,7 +113,7 @@ def lock_all(transaction: Transaction, queues: Iterable[str]) -> list[str]:
 
 def prefetch(transaction: Transaction, queues: Sequence[str], quotas: Quotas) -> None:
     """Read in one batch what `fill` will query for each of these locked queues."""
-    limits = {SETTING + one.state.workflow for queue in queues for one in transaction.altered_in_queues(queue)}
+    limits = {SETTING + one.state.workflow for queue in queues for one in transaction.dirty_runs_in_queues(queue)}
     for name in (PAUSES, *limits):
         transaction.expect("find_setting", name)
     for queue in queues:
@@ -124,13 +124,13 @@ def prefetch(transaction: Transaction, queues: Sequence[str], quotas: Quotas) ->
             key
             for queue in queues
             for key in transaction.keys("next_in_line", *_head_of(transaction, queue))[
-                : 2 * len(transaction.altered_in_queues(queue)) + 1
+                : 2 * len(transaction.dirty_runs_in_queues(queue)) + 1
             ]
         )
     if lanes := paused_lanes(transaction):
         unheld = ((*_head_of(transaction, queue), encode(lanes), transaction.now) for queue in queues)
         transaction.prefetch("next_unheld_in_line", unheld)
-    rates = ((queue, quotas.of(one.state)) for queue in queues for one in transaction.altered_in_queues(queue)[:1])
+    rates = ((queue, quotas.of(one.state)) for queue in queues for one in transaction.dirty_runs_in_queues(queue)[:1])
     _prefetch_starts(transaction, "starts_in_line", rates)
 
 
@@ -177,7 +177,7 @@ def _has_slot(state: RunState | None, queue: str) -> bool:
 def count_taken_slots(transaction: Transaction, queue: str) -> int:
     """Return how many slots are taken, including the changes of this transaction."""
     stored: int = scalar(transaction.rows("count_places", queue))
-    altered = transaction.altered_in_queues(queue)
+    altered = transaction.dirty_runs_in_queues(queue)
     return stored + sum(_has_slot(one.state, queue) - _has_slot(one.before, queue) for one in altered)
 
 
@@ -188,7 +188,7 @@ def rounded_up(rows: int) -> int:
 
 def _head_of(transaction: Transaction, queue: str) -> tuple[str, int]:
     """Return the arguments of ``next_in_line``."""
-    return queue, _AT_ONCE + rounded_up(len(transaction.altered_in_queues(queue)))
+    return queue, _AT_ONCE + rounded_up(len(transaction.dirty_runs_in_queues(queue)))
 
 
 def may_take_slot(transaction: Transaction, state: RunState) -> bool:
@@ -198,7 +198,7 @@ def may_take_slot(transaction: Transaction, state: RunState) -> bool:
 
 def _waiting(transaction: Transaction, queue: str) -> Iterator[RunState]:
     """Return the runs that wait in a queue and may take a slot, in admission order."""
-    altered = {one.state.key: one.state for one in transaction.altered_in_queues(queue)}
+    altered = {one.state.key: one.state for one in transaction.dirty_runs_in_queues(queue)}
     joined = (one for one in altered.values() if one.line == queue and is_queued(one))
     ready = filter(partial(may_take_slot, transaction), sorted(joined, key=queue_order))
     return merge(_stored(transaction, _head_of(transaction, queue), set(altered)), ready, key=queue_order)
@@ -244,7 +244,7 @@ class RecentStarts:
         def start_of(state: RunState | None) -> int:
             return since if state is None or state.line not in queues or state.placed_at is None else state.placed_at
 
-        moves = [(start_of(one.before), start_of(one.state)) for one in transaction.altered_in_queues(*queues)]
+        moves = [(start_of(one.before), start_of(one.state)) for one in transaction.dirty_runs_in_queues(*queues)]
         self._removed = sorted((old for old, new in moves if since < old != new), reverse=True)
         self._added = sorted(new for old, new in moves if since < new != old)
 
@@ -318,7 +318,9 @@ def requeue_if_over_rate(transaction: Transaction, key: int) -> bool:
     assert quota.starts is not None, "is_rated has checked it"
     queues = queue, queue + SIDE
     lock(transaction, queue)
-    started = sum(one.state.line in queues and _has_just_started(one) for one in transaction.altered_in_queues(*queues))
+    started = sum(
+        one.state.line in queues and _has_just_started(one) for one in transaction.dirty_runs_in_queues(*queues)
+    )
     remaining = quota.starts - started
     oldest = _stored_start(transaction, "begun_in_line", queue, quota, remaining) if remaining > 0 else transaction.now
     if oldest is None:
@@ -328,7 +330,7 @@ def requeue_if_over_rate(transaction: Transaction, key: int) -> bool:
     return True
 
 
-def _has_just_started(run: Altered) -> bool:
+def _has_just_started(run: DirtyRun) -> bool:
     return run.state.started_at is not None and (run.before is None or run.before.started_at is None)
 
 

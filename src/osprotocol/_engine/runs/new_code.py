@@ -29,16 +29,16 @@ def newer_code(transaction: Transaction, run: RunState) -> str | None:
     transaction.expect("last_claim", run.key)
     living = transaction.rows("living_workers")
     found = definitions_elsewhere(living, None, run, transaction.state_if_any, 0)  # also workers that are silent
-    codes = [one.edition for one in found if run.version is not None and one.version == run.version]
-    codes, claim = codes or [one.edition for one in found], _last_claim(transaction, run)
+    codes = [one.source_version for one in found if run.version is not None and one.version == run.version]
+    codes, claim = codes or [one.source_version for one in found], _last_claim(transaction, run)
     last = claim.get("edition", claim.get("code"))
     if set(codes) <= {last}:
         return None
     # Code is as old as the first worker that had it, so an old worker that restarts changes nothing.
     known = (known_in(accepts).get(run.workflow) for _, accepts in transaction.rows("code_of_workers"))
-    by_age = [one.edition for one in known if one is not None]
+    by_age = [one.source_version for one in known if one is not None]
     newest = max(codes, key=lambda code: by_age.index(code) if code in by_age else -1)
-    code = next(one.code for one in found if one.edition == newest)
+    code = next(one.code for one in found if one.source_version == newest)
     if newest == last or (last in codes and code in read_journal(transaction.journal(run.key)).mismatched_codes):
         return None
     return newest

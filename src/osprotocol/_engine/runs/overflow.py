@@ -38,7 +38,7 @@ def admit_queued_runs(transaction: Transaction) -> None:
             with transaction.isolated("cannot read the runs that wait for a limit"):
                 admission.prefetch(transaction, queues[number:], quotas)
         with transaction.isolated("cannot admit the runs that wait for a limit"):
-            joined = transaction.altered_in_queues(queue, queue + admission.SIDE)
+            joined = transaction.dirty_runs_in_queues(queue, queue + admission.SIDE)
             # A start that is held changes nothing for the others, and must not pay for a search past their backlog.
             if queue in moved or any(admission.may_take_slot(transaction, one.state) for one in joined):
                 admission.fill(transaction, queue, quotas)
@@ -122,7 +122,7 @@ def _active(transaction: Transaction, queue: str, count: int, workflow: str | No
 
 
 def _unfinished(transaction: Transaction, queue: str, count: int, workflow: str | None) -> list[RunState]:
-    altered, now = [one.state.key for one in transaction.altered_in_queues(queue)], transaction.now
+    altered, now = [one.state.key for one in transaction.dirty_runs_in_queues(queue)], transaction.now
     rows = min(count + admission.rounded_up(len(altered)), ALL_ROWS)
     transaction.expect("active_in_line", queue, workflow, rows, now)
     transaction.expect("active_with_place", queue, workflow, rows)

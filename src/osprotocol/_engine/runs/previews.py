@@ -33,7 +33,7 @@ class Fork(NamedTuple):
 
 
 def rejection_of(
-    preview: Preview, run: RunState, command: c.Steering | Fork, who: Acting | None
+    preview: Preview, run: RunState, command: c.ControlCommand | Fork, who: Acting | None
 ) -> OSProtocolError | None:
     """Return the error that a command would raise now; None if it would be accepted.
 

@@ -18,7 +18,7 @@ from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._lifecycle.policy import with_starters, with_timeout_of
 from osprotocol._lifecycle.spending import continued
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.compat.old_journals import counts_draws
+from osprotocol._runtime.compat.old_journals import counts_generated_values
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Previous
@@ -197,7 +197,7 @@ def _origin(transaction: Transaction, source: _Source, new: NewRun) -> str:
         "afterStep": new.after_step,
         "repeats": source.repeats,
         **chapters.origin_fields(state, repeats=source.repeats),
-        "countsDraws": counts_draws(whole, state),
+        "countsDraws": counts_generated_values(whole, state),
         **_continued_keys(transaction, source),
     }
     return encode(origin)
@@ -283,7 +283,7 @@ def _child_start_after(transaction: Transaction, source: _Source, start: c.Start
         "kind": "fork" if is_fork else "retry",
         "runId": earlier.id,
         "repeats": repeats,
-        "countsDraws": counts_draws(source.kept, earlier),
+        "countsDraws": counts_generated_values(source.kept, earlier),
         **chapters.origin_fields(earlier, repeats=repeats),
         **_continued_keys(transaction, source),
     }

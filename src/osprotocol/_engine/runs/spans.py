@@ -13,7 +13,7 @@ from osprotocol._foundation.clock import US_PER_MS, US_PER_S, Clock
 from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.core.spans import attributes_of
-from osprotocol._store.altered import Altered
+from osprotocol._store.altered import DirtyRun
 from osprotocol._store.transaction import Change, Transaction
 from osprotocol._tracing.contexts import has_begun
 from osprotocol._tracing.error_log import ErrorLog
@@ -54,7 +54,7 @@ class RunSpans:
                     for row in transaction.rows("request_at", run.state.key, event.position):
                         self._requests[run.state.key, event.number] = RequestState._make(row)
 
-    def _begin(self, tracer: Tracer, run: Altered, now: int) -> None:
+    def _begin(self, tracer: Tracer, run: DirtyRun, now: int) -> None:
         state, verb = run.state, "start"
         attributes = attributes_of(state)
         if state.parent_id is not None:

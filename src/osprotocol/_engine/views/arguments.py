@@ -12,7 +12,7 @@ from pydantic_core import from_json
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol._text.excerpts import EXCERPT_CHARACTERS, VALUE_CHARACTERS, cut, leaves
-from osprotocol._values.annex import ANNEX_CHARACTERS
+from osprotocol._values.annex import METADATA_CHARACTERS
 from osprotocol._values.json import decode_or, encode
 from osprotocol._values.large import large_value_in
 from osprotocol._values.redaction import MASK, hide, mark_of, redact
@@ -22,7 +22,7 @@ from osprotocol.workflow import Workflow, known_workflows
 SECRETS_OF = "secrets of "
 """With a workflow's name, the setting in which workers store `secret_schema` for inputs that have no mark."""
 _READ_CHARACTERS = 2_000
-_START_AND_ANNEX = _READ_CHARACTERS, ANNEX_CHARACTERS
+_START_AND_METADATA = _READ_CHARACTERS, METADATA_CHARACTERS
 _PUNCTUATION = "\"'#,:{}"
 """Ignored around a searched word, so that ``#4711`` and pasted JSON find their run."""
 _LAST_WORD = re.compile(r"[!#-~]*")
@@ -69,12 +69,12 @@ class Arguments:
     def excerpts(self, reader: Reader, runs: Sequence[tuple[int, str]]) -> list[str]:
         """Return one line for each run, given by key and workflow."""
         schemas = (("find_setting", (SECRETS_OF + workflow,)) for _, workflow in runs)
-        reader.fetch([*schemas, *(("start_of_input", (key, *_START_AND_ANNEX)) for key, _ in runs)])
+        reader.fetch([*schemas, *(("start_of_input", (key, *_START_AND_METADATA)) for key, _ in runs)])
         return [self._excerpt(reader, *run) for run in runs]
 
     def _excerpt(self, reader: Reader, key: int, workflow: str) -> str:
-        text, annex = (reader.rows_for_display("start_of_input", (key, *_START_AND_ANNEX)) or [(None, None)])[0]
-        value = hide(_beginning(text or "null"), mark_of(annex))
+        text, metadata = (reader.rows_for_display("start_of_input", (key, *_START_AND_METADATA)) or [(None, None)])[0]
+        value = hide(_beginning(text or "null"), mark_of(metadata))
         pairs = list(leaves(self._redacted(reader, workflow, value)))
         for word in self._words:
             pairs.sort(key=lambda pair: word not in pair[1].lower())

@@ -12,7 +12,7 @@ from osprotocol._lifecycle.snapshot import readable_moment, waiting_on
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._store.interface import Reader
 from osprotocol._store.rows import STATUSES, event_of_row, run_of_row
-from osprotocol._values.annex import contains_annex
+from osprotocol._values.annex import contains_metadata
 from osprotocol._values.json import decode_or, encode, reads_stored
 from osprotocol.engine import EventHead
 from osprotocol.errors import CorruptDatabaseError, StoreError
@@ -158,7 +158,7 @@ def wire_event(run_id: str, cursor: int, event: Event) -> wire.Event:
         data=data,
         large=large,
     )
-    return shown._with_annex_of(event.value) if event.value and contains_annex(event.value) else shown
+    return shown._with_annex_of(event.value) if event.value and contains_metadata(event.value) else shown
 
 
 def log_lines(reader: Reader, key: int, after: int, limit: int) -> list[wire.LogLine]:

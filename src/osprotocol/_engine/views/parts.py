@@ -13,7 +13,7 @@ from osprotocol._store.interface import Store
 from osprotocol._store.kept_parts import NUMBERS
 from osprotocol._store.reader import Need, Reader
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._values.annex import contains_annex, split_json
+from osprotocol._values.annex import contains_metadata, split_json
 from osprotocol._values.json import decode
 from osprotocol._values.redaction import hide, mark_of
 from osprotocol.engine import Listener, Update
@@ -30,7 +30,7 @@ _LATER_S = 0.2
 def parts_in(data: str, fully: bool | None) -> list[Any]:
     """Return the parts in a stored list; with `fully`, without the secrets that each one marks."""
     parts: list[Any] = decode(data)
-    return list(map(hide, parts, map(mark_of, split_json(data)))) if fully and contains_annex(data) else parts
+    return list(map(hide, parts, map(mark_of, split_json(data)))) if fully and contains_metadata(data) else parts
 
 
 class RunFollower(ABC, Generic[T]):

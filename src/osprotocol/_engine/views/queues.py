@@ -81,7 +81,7 @@ def read_queues(
     With `workflows`, return only those.
     """
     reader.fetch(first_needs(now, workflows))
-    return _Survey(reader, now, is_alive, workflows).read()
+    return _QueueStatusReader(reader, now, is_alive, workflows).read()
 
 
 def first_needs(now: int, workflows: Collection[str] | None) -> list[Need]:
@@ -96,7 +96,7 @@ def _ended_needs(workflows: Collection[str] | None) -> list[Need]:
     return [("ended_workflow", (name,)) for name in workflows]
 
 
-class _Survey:
+class _QueueStatusReader:
     def __init__(
         self, reader: Reader, now: int, is_alive: Callable[[int], bool], workflows: Collection[str] | None
     ) -> None:

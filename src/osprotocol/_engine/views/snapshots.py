@@ -15,7 +15,7 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.holds import hold_on
 from osprotocol._lifecycle.snapshot import damaged_request, damaged_run, request_of, snapshot_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
-from osprotocol._runtime.versions import Peer, jammed_in
+from osprotocol._runtime.versions import Peer, starved_runs_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import ReaderPool
@@ -150,7 +150,7 @@ def _stuck(reader: Reader, state: RunState) -> str | None:
         return _describe_abandoned_thread(state)
     if state.ready_at is not None or state.executing:
         for peer in map(Peer._make, reader.rows_for_display("living_workers")):
-            if jam := jammed_in(peer.accepts).get(state.id):
+            if jam := starved_runs_in(peer.accepts).get(state.id):
                 return jam
     if state.ready_at is None:
         if cycle := deadlocks.blocking_cycle(reader, state):

@@ -16,7 +16,7 @@ from osprotocol._client.current import CallbackCall, callback_by_thread
 from osprotocol._client.run_errors import failed_error
 from osprotocol._client.start_labels import callback_labels
 from osprotocol._engine.worker.log_capture import run_of_callback
-from osprotocol._engine.worker.standby import Standby
+from osprotocol._engine.worker.standby import CallbackFallback
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._foundation.clock import loop_s, monotonic_s
 from osprotocol._foundation.tasks import start_task
@@ -55,7 +55,7 @@ class Callbacks:
         self.find_options: Callable[[str], RunOptions | None] = self.options_by_run.get
         """Returns those of a run. The clients of one test also find each other's."""
         self._serves = serves
-        self.standby = Standby(host)
+        self.standby = CallbackFallback(host)
         self._queues: dict[str, deque[Callable[[], Awaitable[Any]]]] = {}
         self._runners: dict[str, asyncio.Task[None]] = {}
         self.off_the_loop: Callable[..., Awaitable[Any]] | None = None

@@ -150,7 +150,7 @@ class Capacity:
                     if not pool:
                         self.crowded[name] = slots
                     if (name in staying or (pool and has_only_tasks)) and _can_move(attempt):
-                        attempt.residence.park_now(keeps_place=True)
+                        attempt.eviction.park_now(keeps_place=True)
                     staying.add(name)
         if self._seen or self.crowded:
             self._check_later()
@@ -159,7 +159,7 @@ class Capacity:
 
 def _can_move(attempt: Attempt) -> bool:
     """Return whether a run that waits for a slot does nothing else, and is quick to replay."""
-    if attempt.residence.is_ending or attempt.pending_work.has_work_besides_slots:
+    if attempt.eviction.is_ending or attempt.pending_work.has_work_besides_slots:
         return False
     state = attempt.claim.state
     return state.event - state.chapter < SHORT_JOURNAL_EVENTS

@@ -80,7 +80,9 @@ def _record_claim(
     """Give a run its new owner, and log it if that moves the run to another version. `events` are its journal."""
     if workflow is None:
         return transaction.apply(run.key, c.Claim(owner))
-    decision = transaction.apply(run.key, c.Claim(owner, workflow.code, workflow._edition, workflow.options.timeout))
+    decision = transaction.apply(
+        run.key, c.Claim(owner, workflow.code, workflow._source_version, workflow.options.timeout)
+    )
     may_move_back = workflow.version and run.epoch  # an earlier claim may have been by another version
     if may_move_back or _is_other_version(run, workflow):
         new_code.log_move(transaction, decision.state, workflow.version, events)
@@ -151,9 +153,11 @@ class Claimer:
     def on_peers_changed(self, peers: list[Peer]) -> None:
         """Share the work with these workers from now on. Runs that were left to others become claimable again."""
         self._host.left.clear()
-        theirs = {(name, one.edition) for peer in peers for name, one in known_in(peer.accepts).items()}
+        theirs = {(name, one.source_version) for peer in peers for name, one in known_in(peer.accepts).items()}
         known = known_workflows()
-        self.other_codes = {(name, code) for name, code in theirs if name in known and known[name]._edition != code}
+        self.other_codes = {
+            (name, code) for name, code in theirs if name in known and known[name]._source_version != code
+        }
         self._share.set_peers(peers, self.selected, self._host.queues or ())
         self.on_ready()
 
@@ -289,7 +293,7 @@ class Claimer:
         may_be_held = self.pauses or start.expires_at
         if may_be_held and self._hold_on(transaction, decide(None, start, transaction.now).state):
             return None
-        return c.Claim(host.key, workflow.code, workflow._edition)
+        return c.Claim(host.key, workflow.code, workflow._source_version)
 
     def _serves(self, workflow: str, queue: str) -> bool:
         serves_queue = self._host.queues is None or queue in self._host.queues
@@ -578,8 +582,8 @@ class Claimer:
             return True
         if not self.other_codes or not run.wake:
             return False
-        edition = "" if workflow is None else workflow._edition
-        return new_code.is_woken_for_other(transaction, run, edition)
+        source_version = "" if workflow is None else workflow._source_version
+        return new_code.is_woken_for_other(transaction, run, source_version)
 
     def _has_matching_worker(self, transaction: Transaction, run: RunState) -> bool:
         """Return whether another worker has the version that a run started with, and has not given up on the run."""

@@ -76,7 +76,7 @@ class Completer:
             self._tasks.spawn(self.end_with_error(attempt, invalid))
             return
         delete_leftovers(attempt.journal)
-        self._finish(attempt, c.Complete(attempt.claim.epoch, attempt.out.storable(dumped[0])))
+        self._finish(attempt, c.Complete(attempt.claim.epoch, attempt.write_buffer.storable(dumped[0])))
 
     async def end_with_error(self, attempt: Attempt, error: BaseException) -> None:
         """End an attempt whose code raised, and release the variables of that code."""
@@ -133,7 +133,7 @@ class Completer:
         plan = partial(plan_again, claim.key, claim.epoch, causes_of(error), not_before)
         if claim.state.length > SHORT_JOURNAL_EVENTS:
             self._host.writer.expect_large()
-        attempt.out.transact(plan, committed.set_result)
+        attempt.write_buffer.transact(plan, committed.set_result)
         operation: Operation = await asyncio.shield(committed)
         if operation.error is not None:
             claim.release()  # as in `_finish`, the run executes again
@@ -149,7 +149,7 @@ class Completer:
             is_of_cleanup = cancellation.note_error(error)
             what = "the cleanup after the cancel" if is_of_cleanup else f"attempt {claim.state.attempt}"
             self._log_error(attempt, what, error)
-        elif attempt.gate.is_cancel_held_back:
+        elif attempt.barrier.is_cancel_held_back:
             claim.log("info", "the code reached its end while the cancel waited for a cleanup, so no handler got it")
         self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=cancellation.unfinished))
 
@@ -159,7 +159,7 @@ class Completer:
         policy = parse_policy(claim.state.policy)
         has_timed_out = claim.state.timed_out and policy.on_timeout == "fail"  # that runs no other cleanup anyway
         unfinished = None if has_timed_out else cut_off_problem(policy)
-        attempt.residence.leave(None)
+        attempt.eviction.leave(None)
         self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=unfinished, is_cut_off=True))
 
     def _end_chapter(self, attempt: Attempt, ended: ChapterEnded) -> None:
@@ -167,7 +167,7 @@ class Completer:
         end_open_calls(attempt)
         delete_leftovers(attempt.journal)
         is_full = self._logs.is_half_full(attempt.claim.key)
-        text = attempt.out.storable(ended.data)
+        text = attempt.write_buffer.storable(ended.data)
 
         def begin(transaction: Transaction) -> Any:
             decision = chapters.begin_next(
@@ -188,7 +188,7 @@ class Completer:
 
         self._logs.flush()
         self._host.running.parts.store_endings()
-        attempt.out.transact(begin, done)
+        attempt.write_buffer.transact(begin, done)
 
     def _finish(self, attempt: Attempt, command: c.Command, causes: Sequence[str] = ()) -> None:
         """Send the last command of an attempt. If the store fails, the run is released and executes again.
@@ -216,11 +216,11 @@ class Completer:
         if isinstance(command, c.Fail):
             if attempt.claim.state.length > SHORT_JOURNAL_EVENTS and (command.retry or len(causes) > 1):
                 self._host.writer.expect_large()  # so that its journal is read off the event loop
-            attempt.out.transact(partial(record_failure, attempt.claim.key, command, causes), done)
+            attempt.write_buffer.transact(partial(record_failure, attempt.claim.key, command, causes), done)
         elif type(command) is c.EndCancelled and command.unfinished is not None:
-            attempt.out.transact(end_and_report, done)
+            attempt.write_buffer.transact(end_and_report, done)
         else:
-            attempt.out.end(command, done)
+            attempt.write_buffer.end(command, done)
 
     def _log_error(self, attempt: Attempt, what: str, error: Exception) -> None:
         text = with_items(f"{what} failed: {summary_of(error)}", failed_items_of(error))
@@ -275,23 +275,23 @@ class Completer:
                 self._host.writer.put_quietly(
                     lambda transaction: transaction.apply(attempt.claim.key, c.Note("callback.error", text))
                 )
-        attempt.out.send(c.JudgeCancel(attempt.claim.epoch, veto), attempt.cancellation.judged)
+        attempt.write_buffer.send(c.JudgeCancel(attempt.claim.epoch, veto), attempt.cancellation.judged)
 
     async def judge_timeout(self, attempt: Attempt) -> None:
         """Apply the run's timeout policy if its time is up: fail, cancel, or only notify."""
         state = attempt.claim.state
         due, now = timeout_at(state), self._host.clock.now()
         is_due = is_overdue(state) or (due is not None and due <= now)
-        if not is_due or attempt.claim.is_over or "timeout" in attempt.residence.verdicts:
+        if not is_due or attempt.claim.is_over or "timeout" in attempt.eviction.verdicts:
             return
         policy = parse_policy(state.policy)
         if policy.on_timeout == "fail" and _rolls_back_first(attempt):
             return
-        attempt.residence.set_judging("timeout", True)
+        attempt.eviction.set_judging("timeout", True)
         callback = self._callbacks.function_of(attempt, "timeout", "on_timeout_callback")
 
         def passed(operation: Operation) -> None:
-            attempt.residence.set_judging("timeout", False)
+            attempt.eviction.set_judging("timeout", False)
             if operation.error is not None:
                 attempt.claim.lose(operation.error)
             elif callback is not None:
@@ -309,7 +309,7 @@ class Completer:
                 transaction.apply(attempt.claim.key, c.Cancel("timeout", reason, None))
             return decision
 
-        attempt.out.transact(record_timeout, passed)
+        attempt.write_buffer.transact(record_timeout, passed)
 
     async def _fail_for_timeout(self, attempt: Attempt, passed: Callable[[Operation], None]) -> None:
         self._host.running.record_now(self._host.running.of(attempt.claim.key))
@@ -319,11 +319,11 @@ class Completer:
             await attempt.cancellation.outlast_threads()
             if attempt.claim.state.cancel == "cancelling" or attempt.claim.is_over:
                 return
-        await self._host.processes.stop_steps_of([attempt.gate])
+        await self._host.processes.stop_steps_of([attempt.barrier])
         timeout_ms = parse_policy(attempt.claim.state.policy).timeout_ms or 0
         error = RunTimedOutError(attempt.claim.id, timeout_ms, attempt.claim.state.attempt)
         command = await self._failure(attempt, error)
-        is_cleaning_up = attempt.cancellation.is_cleaning_up and not attempt.gate.is_paused
+        is_cleaning_up = attempt.cancellation.is_cleaning_up and not attempt.barrier.is_paused
         if not (is_cleaning_up or attempt.claim.is_over):
             self._logs.flush()
             for parts in filter(None, [step.parts for step in self._host.running.of(attempt.claim.key)]):
@@ -335,10 +335,10 @@ def _leave_after_timeout(attempt: Attempt, command: c.Fail, done: Callable[[Oper
     """Unload the code and fail the attempt. Its retry keeps everything, unless a saga has rolled back."""
     report_running_steps(attempt)
     if attempt.sagas is None and attempt.claim.state.format < SAGAS:
-        attempt.residence.leave(command, done)
+        attempt.eviction.leave(command, done)
         return
-    attempt.residence.leave(None)
-    attempt.out.transact(partial(record_failure, attempt.claim.key, command, ()), done)
+    attempt.eviction.leave(None)
+    attempt.write_buffer.transact(partial(record_failure, attempt.claim.key, command, ()), done)
 
 
 def _rolls_back_first(attempt: Attempt) -> bool:
@@ -352,8 +352,8 @@ def _rolls_back_first(attempt: Attempt) -> bool:
         return False
     from osprotocol._runtime.operations.sagas.supervisor import supervisor_of  # see `Worker.start_code`
 
-    if not (attempt.gate.is_halted or attempt.claim.state.timed_out):
-        attempt.out.send(c.PassTimeout(attempt.claim.epoch))
+    if not (attempt.barrier.is_halted or attempt.claim.state.timed_out):
+        attempt.write_buffer.send(c.PassTimeout(attempt.claim.epoch))
     supervisor_of(attempt).halt("timeout")
     attempt.pump()
     return True

@@ -1,4 +1,4 @@
-"""`Jams`: notices that steps which wait for other runs fill a worker or a limit, so that those runs cannot continue."""
+"""`StarvationDetector`: notices that steps which wait for other runs fill a worker or a limit, so that those runs cannot continue."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _MOST_BELOW = 20
 """The search for a child run that cannot begin looks at so many runs."""
 
 
-class Jams:
+class StarvationDetector:
     """Finds the runs that are stuck in this way.
 
     Attributes:

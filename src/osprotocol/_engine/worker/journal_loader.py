@@ -45,7 +45,7 @@ async def catch_up(
             attempt.claim.lose(error)
         elif not attempt.claim.is_over:
             on_damaged(claimed, str(error))
-            attempt.residence.fence()
+            attempt.eviction.fence()
     missed += [event for event in attempt.journal.unread if event.number > claimed.event]
     return missed
 
@@ -57,7 +57,7 @@ async def _read_missed(attempt: Attempt, claimed: RunState) -> list[Event]:
     events = [event async for page in pages_of(attempt.worker, claimed, last.number) for event in page]
     if not events or (events[0].at, events[0].type) != (last.at, last.type):  # the database has lost commits
         attempt.claim.release()
-        attempt.residence.fence()
+        attempt.eviction.fence()
     return events[1:]
 
 

@@ -13,7 +13,7 @@ from typing import Any
 from osprotocol._engine.runs import step_queues, waiting_rollbacks
 from osprotocol._engine.worker.declared_schedules import DeclaredSchedules
 from osprotocol._engine.worker.deployed_limits import DeployedLimits
-from osprotocol._engine.worker.jams import Jams
+from osprotocol._engine.worker.jams import StarvationDetector
 from osprotocol._engine.worker.leftover_parts import LeftoverParts
 from osprotocol._engine.worker.versions import (
     columns_for,
@@ -74,7 +74,7 @@ class Membership:
         self._is_checking = False
         self._limits = DeployedLimits(worker.writer)
         self._schedules = DeclaredSchedules(worker)
-        self._jams = Jams(worker)
+        self._starvation_detector = StarvationDetector(worker)
         self._leftover_parts = LeftoverParts(worker)
         self._obeyed: str | None = None
         self._stopped = False
@@ -172,7 +172,7 @@ class Membership:
             await self._on_check(is_oldest)
             if is_oldest and not self._stopped:
                 await self._leftover_parts.check()
-            if await self._jams.check() and not self._stopped:
+            if await self._starvation_detector.check() and not self._stopped:
                 self._describe()
         except Exception as error:  # noqa: BLE001 - the next check tries again
             self._worker.errors.report("cannot look for other workers and schedules", error)
@@ -217,7 +217,10 @@ class Membership:
 
     def _describe(self) -> None:
         selected = self._worker.claimer.selected
-        self._write("describe_worker", *columns_for(self._definitions, selected, self._jams.text_by_run, self._obeyed))
+        self._write(
+            "describe_worker",
+            *columns_for(self._definitions, selected, self._starvation_detector.text_by_run, self._obeyed),
+        )
 
     def _obey_pauses(self) -> None:
         if not self._stopped:
@@ -294,7 +297,7 @@ class Membership:
     def _evicted(self) -> None:
         """Fence all attempts, because another process took their runs, and register again as a new worker."""
         for attempt in list(self._worker.attempts.values()):
-            attempt.residence.fence()
+            attempt.eviction.fence()
         self._unregister()
         if not self._stopped:
             if self._handle is not None:

@@ -11,7 +11,7 @@ from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import uses_patches
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.attention import stop_for
-from osprotocol._runtime.rehearsal import Rehearsal, rehearse
+from osprotocol._runtime.rehearsal import ReplayTrial, check_replay
 from osprotocol._runtime.stored.events import PATCH
 from osprotocol._runtime.stored.markers import OldCode
 from osprotocol._store.transaction import Transaction
@@ -24,7 +24,7 @@ async def settle(attempt: Attempt, difference: Difference) -> None:
     claim = attempt.claim
     try:
         events = await _events_of(attempt.worker, claim.state)
-        found = await rehearse(attempt.worker, claim.workflow, claim.state, events)
+        found = await check_replay(attempt.worker, claim.workflow, claim.state, events)
     except StoreError:
         claim.release()
         return
@@ -36,15 +36,15 @@ async def settle(attempt: Attempt, difference: Difference) -> None:
         claim.hand_over(transaction, to_others=False)
 
     if entries and not found.differences:
-        attempt.out.transact(record_patches)
+        attempt.write_buffer.transact(record_patches)
     else:
-        stop_for(attempt.out, attempt.residence, attempt.history, found.difference or difference)
+        stop_for(attempt.write_buffer, attempt.eviction, attempt.history, found.difference or difference)
 
 
-def _assumed_patches(attempt: Attempt, rehearsal: Rehearsal) -> Iterator[c.Entry]:
+def _assumed_patches(attempt: Attempt, trial: ReplayTrial) -> Iterator[c.Entry]:
     """Yield the missing records of the patches that a rehearsal had to take."""
-    for position, name in rehearsal.history.patches:
-        if name in rehearsal.assumed and (position, name) not in attempt.history.patches:
+    for position, name in trial.history.patches:
+        if name in trial.assumed and (position, name) not in attempt.history.patches:
             yield c.Entry(PATCH, position, name)
 
 
@@ -71,7 +71,7 @@ async def find_earlier_patches(attempt: Attempt) -> None:
         events = events[: retries[-1]]
     elif state := await worker.readers.read_small(lambda reader: reader.find(decode(claim.state.origin)["runId"])):
         events = await _events_of(worker, state)
-    if state is not None and not (found := await rehearse(worker, claim.workflow, state, events)).differences:
+    if state is not None and not (found := await check_replay(worker, claim.workflow, state, events)).differences:
         attempt.history.note_earlier_patches(found.assumed)
 
 

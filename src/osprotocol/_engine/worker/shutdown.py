@@ -72,7 +72,7 @@ class Shutdown:
         if worker.running.steps:
             self._record_stop()
         await worker.wait_until_idle(self.left_s)
-        await worker.processes.stop_steps_of([one.gate for one in worker.attempts.values()], _PROCESS_CLEANUP_S)
+        await worker.processes.stop_steps_of([one.barrier for one in worker.attempts.values()], _PROCESS_CLEANUP_S)
         if self._programs is not None:
             self._programs.note()
         self._give_up_steps()
@@ -118,9 +118,9 @@ class Shutdown:
         self.keeps_runs = process_exit.is_ours and bool(executing)
         for attempt in list(worker.attempts.values()):
             if self.keeps_runs and attempt.claim in executing:
-                attempt.residence.leave(None)
+                attempt.eviction.leave(None)
             else:
-                attempt.residence.park_now()
+                attempt.eviction.park_now()
         if self.keeps_runs:
             self._record_stop()
 

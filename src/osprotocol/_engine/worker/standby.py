@@ -1,4 +1,4 @@
-"""`Standby`: a client leaves a workflow's callbacks to its workers, and takes those that no worker is left to call."""
+"""`CallbackFallback`: a client leaves a workflow's callbacks to its workers, and takes those that no worker is left to call."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class _Call:
     """Those that were registered when it was first checked. One that joins later never learns of the event."""
 
 
-class Standby:
+class CallbackFallback:
     """Watches each call until a worker has claimed it: a worker may be stopping, or may have died unnoticed."""
 
     def __init__(self, host: Host) -> None:

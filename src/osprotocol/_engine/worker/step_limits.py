@@ -37,14 +37,14 @@ class StepLimits:
         self._asks = 0
         self._trim_at = 0
 
-    def ask(self, out: WriteBuffer, wanted: LimitedCall, on_answer: Callable[[bool], None]) -> StepSlot:
+    def ask(self, write_buffer: WriteBuffer, wanted: LimitedCall, on_answer: Callable[[bool], None]) -> StepSlot:
         """Take a slot, or join the queue. The slot must be released unless the answer is False."""
         self._asks += 1
-        slot = StepSlot(out.claim.key, out.claim.epoch, self._asks, wanted)
+        slot = StepSlot(write_buffer.claim.key, write_buffer.claim.epoch, self._asks, wanted)
 
         def answered(operation: Operation) -> None:
             if operation.error is not None:
-                out.claim.lose(operation.error)  # it may be committed all the same
+                write_buffer.claim.lose(operation.error)  # it may be committed all the same
                 return
             if not operation.result:
                 self.is_held_by_slot.pop(slot, None)
@@ -52,7 +52,7 @@ class StepLimits:
                 self.is_held_by_slot[slot] = True
             on_answer(operation.result)
 
-        out.transact_aside(partial(step_queues.ask, slot=slot), answered)
+        write_buffer.transact_aside(partial(step_queues.ask, slot=slot), answered)
         self.is_held_by_slot[slot] = False
         if wanted.quota.starts is not None:
             self._trim_starts()
@@ -71,14 +71,18 @@ class StepLimits:
             # A pure operation shares its reads with others, but may pass an `ask` that is still on its way.
             self._commit(partial(step_queues.release, slot=slot, pause_ms=pause_ms), is_pure=is_held)
 
-    def step_aside(self, out: WriteBuffer, position: str) -> None:
+    def step_aside(self, write_buffer: WriteBuffer, position: str) -> None:
         """Pass on the room that is kept for a woken step, which cannot use it now."""
-        out.transact_aside(partial(step_queues.step_aside, run=out.claim.key, epoch=out.claim.epoch, position=position))
+        write_buffer.transact_aside(
+            partial(
+                step_queues.step_aside, run=write_buffer.claim.key, epoch=write_buffer.claim.epoch, position=position
+            )
+        )
 
-    def leave(self, out: WriteBuffer, position: str, *, has_lost_limit: bool = False) -> None:
+    def leave(self, write_buffer: WriteBuffer, position: str, *, has_lost_limit: bool = False) -> None:
         """Take a step out of its queue, if it is in one. A deploy may have removed its limit."""
-        run, epoch = out.claim.key, out.claim.epoch
-        out.transact_aside(
+        run, epoch = write_buffer.claim.key, write_buffer.claim.epoch
+        write_buffer.transact_aside(
             partial(step_queues.leave, run=run, epoch=epoch, position=position, has_lost_limit=has_lost_limit)
         )
 

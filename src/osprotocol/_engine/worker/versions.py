@@ -16,7 +16,7 @@ from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import tried_codes
 from osprotocol._runtime.calls.compare import INPUT
-from osprotocol._runtime.versions import JAMMED, Definition, is_selected
+from osprotocol._runtime.versions import STARVED, Definition, is_selected
 from osprotocol._store.pauses import CONFIRMED
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._values.json import decode, encode
@@ -36,7 +36,7 @@ def _definition_of(worker: Worker, workflow: Workflow[..., Any]) -> Definition:
     is_target = selected is None or workflow.name in selected
     name, package = origin_of(workflow.function)
     module = f"{package}.{name.partition('.')[0]}".lstrip(".")
-    codes, source = (workflow.code, workflow._input_code), workflow._edition if workflow.version else ""
+    codes, source = (workflow.code, workflow._input_code), workflow._source_version if workflow.version else ""
     return Definition(
         *codes,
         workflow.version,
@@ -60,7 +60,7 @@ def columns_for(
     served = {name: one.code for name, one in definitions.items() if one.is_served}
     codes = {name: code for name, code in served.items() if selected is None or name in selected}
     accepts = {name: list(one) for name, one in definitions.items()}
-    notes = {key: note for key, note in ((JAMMED, jammed), (CONFIRMED, pauses)) if note}
+    notes = {key: note for key, note in ((STARVED, jammed), (CONFIRMED, pauses)) if note}
     return encode(codes), encode({**accepts, **notes})
 
 

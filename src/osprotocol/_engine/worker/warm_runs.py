@@ -96,7 +96,7 @@ class WarmRuns:
     def evict(self, key: int) -> None:
         """Discard a copy."""
         attempt = self._remove(key)
-        attempt.residence.leave(None)
+        attempt.eviction.leave(None)
         if attempt.scheduler.branches:
             self._spawn(asyncio.wait(list(attempt.scheduler.branches)))
 

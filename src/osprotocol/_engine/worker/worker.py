@@ -37,7 +37,7 @@ from osprotocol._runtime.core.phases import PARKED
 from osprotocol._runtime.core.pools.process_pool import StepProcesses
 from osprotocol._runtime.core.pools.running_steps import RunningSteps
 from osprotocol._runtime.core.pools.threads import StepThreads
-from osprotocol._runtime.core.residence import Residence
+from osprotocol._runtime.core.residence import Eviction
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store.interface import Store
@@ -125,7 +125,7 @@ class Worker:
         self.on_joined: Callable[[], None] = lambda: None
         self._completer = Completer(self, logs, self.callbacks, self.tasks)
         self.errors_by_run = self._completer.errors
-        self._lingering: dict[Claim, Residence] = {}
+        self._lingering: dict[Claim, Eviction] = {}
         self._releasing: set[tuple[int, int]] = set()
         self._ended: asyncio.Event = asyncio.Event()
 
@@ -150,7 +150,7 @@ class Worker:
             self.claimer.on_started(state)
             known = self.attempts.get(state.key)
             if known is not None:
-                known.residence.fence()
+                known.eviction.fence()
             try:
                 workflow = find_workflow(state.workflow)
             except UnknownWorkflowError:
@@ -200,10 +200,10 @@ class Worker:
     def _apply_holds(self, attempt: Attempt) -> None:
         """Bring a new or warm attempt up to date with what holds this worker's runs."""
         if not self.accepts:
-            attempt.gate.hold("shutdown")
-        if self._is_interrupted or "interrupt" in attempt.gate.holds:
-            attempt.gate.set_interrupted(self._is_interrupted)
-        if self.claimer.pauses or "queue" in attempt.gate.holds:
+            attempt.barrier.hold("shutdown")
+        if self._is_interrupted or "interrupt" in attempt.barrier.holds:
+            attempt.barrier.set_interrupted(self._is_interrupted)
+        if self.claimer.pauses or "queue" in attempt.barrier.holds:
             self._check_pause(attempt)
 
     async def _catch_up(self, attempt: Attempt, claimed: RunState) -> None:
@@ -235,8 +235,8 @@ class Worker:
             return
         if self.attempts.get(attempt.claim.key) is attempt:
             del self.attempts[attempt.claim.key]
-        if attempt.out.deferred:
-            attempt.out.write_deferred()  # an attempt that unwinds records nothing
+        if attempt.write_buffer.deferred:
+            attempt.write_buffer.write_deferred()  # an attempt that unwinds records nothing
         if not attempt.claim.is_over:
             attempt.claim.move("end")
             error = attempt.diagnostics.verdict(error)
@@ -255,7 +255,7 @@ class Worker:
 
     def fail_attempt(self, attempt: Attempt, error: Exception) -> None:
         """Unload the code of an attempt, and end the attempt with an error."""
-        attempt.residence.leave(None)
+        attempt.eviction.leave(None)
         self.tasks.spawn(self._completer.end_with_error(attempt, error))
 
     def _free_slot(self, claim: Claim) -> None:
@@ -266,7 +266,7 @@ class Worker:
     def on_attempt_idle(self, claim: Claim) -> None:
         """Free the slot of an attempt that is only waiting."""
         if claim not in self._lingering:
-            self._lingering[claim] = self.attempts[claim.key].residence
+            self._lingering[claim] = self.attempts[claim.key].eviction
             self.claimer.on_stopped(claim.key)
         if len(self._lingering) > limits.LINGERING_RUNS:
             next(iter(self._lingering.values())).park()
@@ -345,18 +345,18 @@ class Worker:
         """Rehearse the run of an attempt that has met a difference, and then release or stop it."""
         from osprotocol._engine.worker.mismatches import settle  # as in `start_code`
 
-        async def rehearse() -> None:
+        async def check_replay() -> None:
             try:
                 await settle(attempt, difference)
             finally:
                 self.rehearsals -= 1
 
         self.rehearsals += 1
-        self.tasks.spawn(rehearse())
+        self.tasks.spawn(check_replay())
 
     def judge_cancel(self, attempt: Attempt) -> None:
         """Call ``before_cancel`` in the background, and record its verdict."""
-        attempt.residence.set_judging("cancel", True)
+        attempt.eviction.set_judging("cancel", True)
         self.tasks.spawn(self._completer.judge_cancel(attempt))
 
     def check_timeout(self, attempt: Attempt) -> None:
@@ -404,7 +404,7 @@ class Worker:
     def obey_pauses(self) -> None:
         """Hold the runs of paused queues and workflows, and continue those that were resumed."""
         for attempt in list(self.attempts.values()):
-            was_paused = "queue" in attempt.gate.holds
+            was_paused = "queue" in attempt.barrier.holds
             if self._check_pause(attempt) != was_paused:
                 attempt.pump()
         self.parent_clocks.correct_all()
@@ -421,14 +421,14 @@ class Worker:
     def _check_pause(self, attempt: Attempt) -> bool:
         with contextlib.suppress(Unwind):  # the store has failed, so the run is no longer ours
             load = partial(attempt.journal.read, self.store.loop_reader.load)
-            attempt.gate.hold("queue", self.claimer.is_paused(attempt.claim.state, load))
-        return "queue" in attempt.gate.holds
+            attempt.barrier.hold("queue", self.claimer.is_paused(attempt.claim.state, load))
+        return "queue" in attempt.barrier.holds
 
     def set_interrupted(self, is_interrupted: bool) -> None:
         """Start no more steps, or start them again. Nothing is stored, so the hold ends with this process."""
         self._is_interrupted = is_interrupted
         for attempt in list(self.attempts.values()):
-            attempt.gate.set_interrupted(is_interrupted)
+            attempt.barrier.set_interrupted(is_interrupted)
             if not is_interrupted:
                 attempt.pump()
 
@@ -437,9 +437,9 @@ class Worker:
         self.warm.clear()
         self.running.record_now(self.running.steps)
         for attempt in list(self.attempts.values()):
-            attempt.gate.hold("shutdown")
+            attempt.barrier.hold("shutdown")
             if attempt.pending_work.is_idle:
-                attempt.residence.park_now()
+                attempt.eviction.park_now()
 
     async def wait_until_idle(self, timeout_s: float) -> None:
         """Wait until no attempt is in memory, or until the timeout."""

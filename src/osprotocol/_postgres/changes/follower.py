@@ -21,7 +21,7 @@ from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.connections.replication import Replication
 from osprotocol._postgres.reader import with_requests
 from osprotocol._store.counters import StoreCounters
-from osprotocol._store.interface import Interest
+from osprotocol._store.interface import ChangeFilter
 from osprotocol._store.owned_runs import OwnedRuns
 from osprotocol._store.pending_work import PendingWork
 from osprotocol._store.reader import Need
@@ -77,7 +77,7 @@ class Follower(ABC):
         self.pending_work = PendingWork()
         self.worker_status_check = WorkerStatusCheck()
         self.counters = StoreCounters()
-        self.interest = Interest()
+        self.change_filter = ChangeFilter()
         self.signal_by_run: dict[int, weakref.ref[CallerWakeup]] = {}
         self._new_runs = NewRuns()
         # Runs whose earlier changes may have passed unread. `watch` adds them, and the listener's thread removes them.
@@ -112,15 +112,15 @@ class Follower(ABC):
             self._newest_seen = 0, 0  # that run may be deleted
         self._signal_threads(touched)
         self._note_announced(touched)  # before asking what is watched, so that `missed_notification` covers the rest
-        if not self.interest.is_interested():
+        if not self.change_filter.is_interested():
             self._scanned = scanned
             if has_deleted:
                 self.counters.count_deletion()
             self.counters.count_external_commit()
             return
 
-        is_served = _may_concern(payload, self.interest.workflows())
-        may_call_back = _may_concern(payload, self.interest.workflows(with_callbacks=True))
+        is_served = _may_concern(payload, self.change_filter.workflows())
+        may_call_back = _may_concern(payload, self.change_filter.workflows(with_callbacks=True))
         wanted = self._watched_among(set(touched), is_served=may_call_back)
         if not wanted and self._leaves_worker_idle(connection, payload):
             self.counters.count_external_commit()
@@ -145,7 +145,7 @@ class Follower(ABC):
 
     def _leaves_worker_idle(self, connection: Connection, payload: NotifyPayload | None) -> bool:
         """Return whether quicker workers have taken all that a payload announces. Asking costs less than a search."""
-        if payload is None or not self.interest.may_lag():
+        if payload is None or not self.change_filter.may_lag():
             return False
         if payload.has_workers or payload.has_deleted or payload.due_at is not None:
             return False
@@ -164,7 +164,7 @@ class Follower(ABC):
         return NotifyPayload({key: announced}) if is_behind else None
 
     def _is_waiting_client(self) -> bool:
-        return self.owned.worker_key is None and self.interest.is_waiting()
+        return self.owned.worker_key is None and self.change_filter.is_waiting()
 
     def _signal_threads(self, runs: Iterable[int]) -> None:
         """Wake the threads that wait for one of these runs."""
@@ -193,7 +193,7 @@ class Follower(ABC):
         return sum(run not in self._seen_event_by_run for run in self._counted - counted)
 
     def _watched_among(self, runs: set[int], *, is_served: bool) -> set[int]:
-        return self.interest.watched_among(runs, is_served) | self.owned.among(runs)
+        return self.change_filter.watched_among(runs, is_served) | self.owned.among(runs)
 
     def _skip_journal(self, connection: Connection) -> None:
         """Let the next scan begin at the present end of the journal."""
@@ -293,7 +293,7 @@ class Follower(ABC):
 
     def _unseen_with_callbacks(self, transaction: PostgresTransaction) -> list[int]:
         """Return the runs that this worker changes before their notification arrives, if callbacks need its events."""
-        lanes = () if self.owned.worker_key is None else self.interest.workflows(with_callbacks=True)
+        lanes = () if self.owned.worker_key is None else self.change_filter.workflows(with_callbacks=True)
         if lanes == () or transaction.predicted is not None:
             return []
         stored = (run.state for run in transaction.altered if not run.is_new)

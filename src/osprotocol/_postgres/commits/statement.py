@@ -19,7 +19,7 @@ from osprotocol._lifecycle.state import (
 from osprotocol._postgres.connections.arrays import cells, numbers, texts
 from osprotocol._postgres.connections.pipeline import Binary, SqlStatement
 from osprotocol._postgres.queries import QUERIES, with_schema
-from osprotocol._store.altered import Altered
+from osprotocol._store.altered import DirtyRun
 from osprotocol._store.queries import read_queries
 from osprotocol._store.rows import LogRow
 
@@ -101,7 +101,7 @@ class CommitStatement:
         runs: all that the commit has altered.
     """
 
-    def __init__(self, runs: Iterable[Altered]) -> None:
+    def __init__(self, runs: Iterable[DirtyRun]) -> None:
         self._parts: list[tuple[_Part, bool]] = []  # each with whether it has only one row
         self._arguments: list[Any] = []
         made: list[RunState] = []

@@ -105,14 +105,14 @@ class Arguments:
         return list(self._plain.values())[: len(self.args)], {name: self._plain[name] for name in self.kwargs}
 
     @property
-    def is_restated(self) -> bool:
+    def has_legacy_digest(self) -> bool:
         """Whether release 0.2.0 gave them another digest, which depended on the versions of libraries."""
-        return self.content is not None and self.content.is_restated
+        return self.content is not None and self.content.has_legacy_digest
 
     @property
     def released(self) -> Arguments:
         """The same arguments as release 0.2.0 read them."""
-        if self.is_restated and self._released is None:
+        if self.has_legacy_digest and self._released is None:
             self._released = Arguments(self.args, self.kwargs, WholeContent())
         return self._released or self
 
@@ -128,7 +128,7 @@ class Arguments:
 
     def may_have_had(self, recorded: Fingerprint) -> bool:
         """Whether release 0.2.0 may have given them this digest, with other versions of libraries."""
-        if not self.is_restated:
+        if not self.has_legacy_digest:
             return False
         known, now, old = map(unpack_parts, (recorded.parts, self.parts(), self.released.parts()))
         return all(known.get(name, value) == value for name, value in now.items() & old.items())
@@ -163,7 +163,7 @@ class Arguments:
         """
         if recorded.arguments == self.digest:
             return None
-        if self.is_restated and any(released.differing(recorded) is None for released in self._as_released()):
+        if self.has_legacy_digest and any(released.differing(recorded) is None for released in self._as_released()):
             return None
         found = self._differing_parts(recorded, self._plain or _by_name(self.args, self.kwargs))
         may_be_old = recorded.identity is None

@@ -37,7 +37,7 @@ def is_checkpoint_of(checkpoint: CheckpointRow, call: DescribedStep) -> bool:
     values = _defaults(call) | _given(call)
     keeps_defaults = all(_digest_of(values[name]) == old for name, old in used_defaults.items() if name in values)
     has_same_values = keeps_defaults and _keeps_arguments(call, saved, used_defaults)
-    return checkpoint.step == call.name and has_same_values and _keeps_surroundings(call, saved)
+    return checkpoint.step == call.name and has_same_values and _keeps_captured_state(call, saved)
 
 
 def _keeps_arguments(call: DescribedStep, saved: Recorded, used_defaults: Mapping[str, str]) -> bool:
@@ -51,7 +51,7 @@ def _keeps_arguments(call: DescribedStep, saved: Recorded, used_defaults: Mappin
     return all(name in defaults and _digest_of(given[name]) == _digest_of(defaults[name]) for name in new_parameters)
 
 
-def _keeps_surroundings(call: DescribedStep, saved: Recorded) -> bool:
+def _keeps_captured_state(call: DescribedStep, saved: Recorded) -> bool:
     """Return whether its closure and the attributes of its objects are as they were."""
     # Empty also for objects that exist outside the run, such as a client, whose attributes change all the time.
     now, before = call.identify().stable, saved.fingerprint.identity or IdentityDigests()

@@ -16,7 +16,7 @@ from osprotocol._lifecycle.positions import group_of, host_of, is_beside, parts
 from osprotocol._runtime.calls.checkpoint_owners import checkpoint_owner, is_checkpoint_of
 from osprotocol._runtime.calls.describe import Caller, DescribedStep, OperationCall
 from osprotocol._runtime.calls.edits import Edit, accepted_edits, edit_of
-from osprotocol._runtime.calls.identity import Likeness
+from osprotocol._runtime.calls.identity import MatchResult
 from osprotocol._runtime.calls.mismatch import (
     INPUT,
     NEW_ID,
@@ -39,9 +39,24 @@ from osprotocol._values.json import digest as digest_of
 from osprotocol.errors import InvalidValueError
 
 __all__ = [
-    "INPUT", "NEW_ID", "Conflict", "Difference", "Likeness", "Match", "Matcher", "accepted_edits", "advice_for",
-    "after_crash", "checkpoint_owner", "difference_of", "is_checkpoint_of", "is_edit_of", "is_same_input", "misfit",
-    "suspects", "uncertain_call_request",
+    "INPUT",
+    "NEW_ID",
+    "Conflict",
+    "Difference",
+    "Match",
+    "MatchResult",
+    "Matcher",
+    "accepted_edits",
+    "advice_for",
+    "after_crash",
+    "checkpoint_owner",
+    "difference_of",
+    "is_checkpoint_of",
+    "is_edit_of",
+    "is_same_input",
+    "misfit",
+    "suspects",
+    "uncertain_call_request",
 ]  # fmt: skip
 
 
@@ -52,7 +67,7 @@ class Matcher:
         new_calls: by position, the calls without a record that wait until all records are claimed.
         replaced: positions at which changed code replaced an operation that had started.
         diverged: the `ctx.host` positions whose code has departed from the attempt whose records it may reuse.
-        lent: the records that stand for a changed call, until the code makes the call that they are of.
+        provisional: the records that stand for a changed call, until the code makes the call that they are of.
         loose: how many calls have kept their records despite an ignored argument or another duration.
         recalled: the positions of the lent records whose own call came later, and of those calls.
     """
@@ -62,8 +77,8 @@ class Matcher:
         self.new_calls: dict[str, OperationCall] = {}
         self.replaced: set[str] = set()
         self.diverged: set[str] = set()
-        self.lent: dict[Hashable, Recorded] = {}
-        self._ever_lent: dict[Hashable, Recorded] = {}
+        self.provisional: dict[Hashable, Recorded] = {}
+        self._ever_provisional: dict[Hashable, Recorded] = {}
         self.loose = 0
         self.recalled: set[str] = set()
 
@@ -71,14 +86,14 @@ class Matcher:
         """Claim the record at a position. Return it if it matches the call, and None if the call is new there."""
         cursor = self._caller.cursor
         recorded = self._history.recorded.get(position)
-        has_lent_record = bool(self.lent) and self._recall_lent(position, call, recorded)
+        has_provisional_match = bool(self.provisional) and self._revoke_provisional(position, call, recorded)
         if recorded is None:
             if not cursor.is_caught_up:
                 self.new_calls[position] = call
             return None
         cursor.claim(position)
         if recorded.borrowed is not None:
-            self.lend(recorded.borrowed)
+            self.match_provisionally(recorded.borrowed)
         if recorded.is_attention:
             return None  # it only asks about this call
         if not call.has_name_of(recorded):
@@ -87,26 +102,26 @@ class Matcher:
         if parts is None:
             self._note_same_call(position, call, recorded)
             return recorded
-        if self._excuse_arguments(call, recorded, may_borrow=not has_lent_record):
+        if self._excuse_arguments(call, recorded, may_borrow=not has_provisional_match):
             return recorded
         return self._judge_other_call(call, recorded, parts)
 
-    def _recall_lent(self, position: str, call: OperationCall, here: Recorded | None) -> bool:
+    def _revoke_provisional(self, position: str, call: OperationCall, here: Recorded | None) -> bool:
         """Return whether another call has got the record of this one, and note whether that was a mistake."""
-        key = self._lent_as(call)
+        key = self._provisional_key(call)
         if key is None:
             return False
         has_second_record = here is not None and here.name == call.name and call.differing(here) is None
         if has_second_record:
-            del self.lent[key]
+            del self.provisional[key]
         else:
-            self.recalled |= {self.lent[key].position, position}
+            self.recalled |= {self.provisional[key].position, position}
         return True
 
     def _note_same_call(self, position: str, call: OperationCall, recorded: Recorded) -> None:
         caller = self._caller
-        if caller.draws is not None:
-            caller.draws.confirm(position, recorded)
+        if caller.generated_values is not None:
+            caller.generated_values.confirm(position, recorded)
         has_other_duration = call.kind == "sleep" and call.digest != recorded.digest
         if has_other_duration and not caller.has_written(recorded):
             self.loose += 1
@@ -123,7 +138,7 @@ class Matcher:
             return False
         if is_edited:
             self.loose += 1
-        self.lend(recorded)
+        self.match_provisionally(recorded)
         return True
 
     def _judge_other_call(
@@ -131,7 +146,7 @@ class Matcher:
     ) -> Recorded | Conflict:
         """Return the record of another call if a person has accepted it for this one, and else the conflict."""
         if self._is_accepted(call, recorded):
-            return self.lend(recorded)
+            return self.match_provisionally(recorded)
         if recorded.is_interrupted:
             return Conflict(recorded, parts, self._may_displace(recorded, call))
         is_from_other_code = recorded.code != self._caller.workflow.code
@@ -161,20 +176,20 @@ class Matcher:
         pools, whole = (self._history.undone, self._history.reusable), next(call.spelled_digests())
         return any(any(one.with_arguments(call.name, whole, call.kind)) for one in pools)
 
-    def _lent_as(self, call: OperationCall) -> Hashable | None:
-        keys = ((call.kind, call.name, whole) for whole in call.spelled_digests()) if self.lent else ()
-        return next(filter(self.lent.__contains__, keys), None)
+    def _provisional_key(self, call: OperationCall) -> Hashable | None:
+        keys = ((call.kind, call.name, whole) for whole in call.spelled_digests()) if self.provisional else ()
+        return next(filter(self.provisional.__contains__, keys), None)
 
-    def lend(self, recorded: Recorded) -> Recorded:
+    def match_provisionally(self, recorded: Recorded) -> Recorded:
         """Let a record stand for a changed call, and return it."""
         if recorded.is_call and recorded.may_have_effect:
-            self.lent[_call_of(recorded)] = self._ever_lent[_call_of(recorded)] = recorded
+            self.provisional[_call_of(recorded)] = self._ever_provisional[_call_of(recorded)] = recorded
         return recorded
 
-    def take_lent(self, call: OperationCall) -> Match | None:
+    def take_provisional(self, call: OperationCall) -> Match | None:
         """Return the record of this very call if another call has got it, once."""
-        found = self.lent.pop(self._lent_as(call), None)
-        return None if found is None else Match(found, Likeness.CHANGED, "its record was given to another call")
+        found = self.provisional.pop(self._provisional_key(call), None)
+        return None if found is None else Match(found, MatchResult.CHANGED, "its record was given to another call")
 
     def hosted_edit_of(self, missing: Recorded) -> Edit | None:
         """Return the smallest edit that explains an unclaimed hosted record, whose position derives from arguments."""
@@ -197,23 +212,27 @@ class Matcher:
     def find_undone(self, call: DescribedStep) -> Match | None:
         """Return the step without a result that a call executes again. The call keeps its idempotency key."""
         here = _best_match(self._history.undone.at(call.position), call)
-        if here is not None and here.likeness is Likeness.SAME:
+        if here is not None and here.match_result is MatchResult.SAME:
             return here
         moved = _best_match(_equal_records(self._history.undone, call), call)
-        if moved is not None and moved.likeness >= Likeness.ALIKE:
+        if moved is not None and moved.match_result >= MatchResult.ALIKE:
             return moved
         failed = (one for one in self._history.undone.at(call.position) if one.name == call.name)
         others = chain(failed, self._history.undone.interrupted(call.name, call.position))
-        return here or next((Match(one, Likeness.ALIKE) for one in others if call.ignores_changes(one)), None)
+        return here or next((Match(one, MatchResult.ALIKE) for one in others if call.ignores_changes(one)), None)
 
     def find_reusable(self, call: DescribedStep) -> Match | None:
         """Return the record whose outcome is, or may be, that of a call. Return None if the call must be executed."""
         reusable = self._history.reusable
         found = _best_match(chain(reusable.at(call.position), _equal_records(reusable, call)), call)
         failed = self._failed_before(call)
-        if found is not None and found.likeness is Likeness.SAME:
-            return found._replace(likeness=Likeness.ALIKE) if _may_be_lookalike(call, found.recorded, failed) else found
-        is_weak = found is None or found.likeness is Likeness.CHANGED
+        if found is not None and found.match_result is MatchResult.SAME:
+            return (
+                found._replace(match_result=MatchResult.ALIKE)
+                if _may_be_lookalike(call, found.recorded, failed)
+                else found
+            )
+        is_weak = found is None or found.match_result is MatchResult.CHANGED
         if is_weak and failed is not None:
             return None  # the failed call explains it better
         if is_weak:
@@ -225,7 +244,7 @@ class Matcher:
     def _failed_before(self, call: DescribedStep) -> Recorded | None:
         """Return the undone step from which nothing visibly separates a call."""
         undone = self.find_undone(call)
-        return undone.recorded if undone is not None and undone.likeness >= Likeness.ALIKE else None
+        return undone.recorded if undone is not None and undone.match_result >= MatchResult.ALIKE else None
 
     def take_key(self, call: DescribedStep, recorded: Recorded | None, root: str) -> tuple[str | None, Recorded | None]:
         """Return the idempotency key that a step had before, anywhere, and the record whose digest it has to keep.
@@ -258,8 +277,8 @@ class Matcher:
         if interrupted is not None and _key_of(interrupted, root) != _key_of(undone, root):
             return None
         self._history.undone.remove(undone)
-        if self._caller.draws is not None:
-            self._caller.draws.confirm(call.position, undone)
+        if self._caller.generated_values is not None:
+            self._caller.generated_values.confirm(call.position, undone)
         return undone
 
     def take_reusable(self, position: str, call: OperationCall) -> Recorded | None:
@@ -293,7 +312,7 @@ class Matcher:
         """Return the at-most-once step of unknown outcome that a call may repeat with other arguments."""
         for step in self._history.reusable.at(position):
             if step.is_in_doubt and step.name == call.name:
-                return Match(step, Likeness.CHANGED, "that was cut off, and had other arguments")
+                return Match(step, MatchResult.CHANGED, "that was cut off, and had other arguments")
         return None
 
     def take_accepted(self, position: str, call: OperationCall, digest: str) -> Recorded:
@@ -303,11 +322,11 @@ class Matcher:
             InvalidValueError: another call has taken it.
         """
         accepted = self._history.reusable.take(position, call.kind, call.name, digest)
-        accepted = accepted or self._ever_lent.get((call.kind, call.name, parse_fingerprint(digest).arguments))
+        accepted = accepted or self._ever_provisional.get((call.kind, call.name, parse_fingerprint(digest).arguments))
         if accepted is None or accepted.completed is None:
             what = f"the outcome that was accepted for {call.kind} {call.name!r}"
             raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))
-        return accepted if _call_of(accepted)[2] in call.spelled_digests() else self.lend(accepted)
+        return accepted if _call_of(accepted)[2] in call.spelled_digests() else self.match_provisionally(accepted)
 
 
 def _key_of(recorded: Recorded, root: str) -> str:
@@ -332,7 +351,7 @@ def _similar_records(reusable: ReusableRecords, call: DescribedStep) -> Iterable
     identity = call.identify()
     yield from reusable.with_arguments(call.name, identity.arguments.digest)
     yield from reusable.with_other_parts(call.name, identity.fingerprint)
-    if identity.arguments.is_restated:  # an old digest of them may be any
+    if identity.arguments.has_legacy_digest:  # an old digest of them may be any
         yield from reusable
 
 
@@ -346,10 +365,10 @@ def _best_match(records: Iterable[Recorded], call: DescribedStep) -> Match | Non
     best: Match | None = None
     for one in records:
         if (one.kind, one.name) == ("step", call.name):
-            likeness = call.identify().likeness(one, in_place=one.position == call.position)
-            if likeness > (Likeness.OTHER if best is None else best.likeness):
-                best = Match(one, likeness)
-            if likeness is Likeness.SAME:
+            match_result = call.identify().match_result(one, in_place=one.position == call.position)
+            if match_result > (MatchResult.OTHER if best is None else best.match_result):
+                best = Match(one, match_result)
+            if match_result is MatchResult.SAME:
                 break
     return best
 

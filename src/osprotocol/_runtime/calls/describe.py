@@ -22,8 +22,8 @@ from osprotocol._runtime.calls.arguments import (
     unpacked,
 )
 from osprotocol._runtime.calls.by_name import changed_names, names_of, spellings
-from osprotocol._runtime.calls.draws import Draws
-from osprotocol._runtime.calls.identity import Identity, Likeness, had_iterators
+from osprotocol._runtime.calls.draws import GeneratedValues
+from osprotocol._runtime.calls.identity import Identity, MatchResult, had_iterators
 from osprotocol._runtime.calls.run_inputs import child_digest, old_child_digest
 from osprotocol._runtime.calls.scope import Scope
 from osprotocol._runtime.calls.surroundings import BLURRED, TOPIC, has_changed
@@ -108,7 +108,7 @@ class Caller:
     commits: Commits
     variables: contextvars.Context
     hosting: contextvars.ContextVar[Any]
-    draws: Draws | None = None
+    generated_values: GeneratedValues | None = None
     has_read_new_id: bool = False
     inherited_closure: str | None = None
     reload_input: Callable[[], CallArguments] | None = None
@@ -122,11 +122,11 @@ class Caller:
 
     def has_written(self, recorded: Recorded) -> bool:
         """Return whether this very code has begun an operation."""
-        return self.is_edition(recorded.edition)
+        return self.is_source_version(recorded.source_version)
 
-    def is_edition(self, edition: str | None) -> bool:
+    def is_source_version(self, source_version: str | None) -> bool:
         """Return whether this is that code. With a `version`, the source has to be the same too, if it was recorded."""
-        return edition in (self.workflow.code, self.workflow._edition)
+        return source_version in (self.workflow.code, self.workflow._source_version)
 
     def may_call(self, recorded: Recorded, besides: OperationCall) -> bool:
         """Return whether the code still refers to the operation of a record, other than inside a new step."""
@@ -157,15 +157,15 @@ class Caller:
                 found.append((variable.name, value))
         return found
 
-    def begin_draws(self, state: RunState) -> Draws:
+    def begin_generated_values(self, state: RunState) -> GeneratedValues:
         """Start counting the draws."""
-        self.draws = Draws(self.history, state)
-        return self.draws
+        self.generated_values = GeneratedValues(self.history, state)
+        return self.generated_values
 
     @property
-    def draws_checksum(self) -> str:
-        """The `draws` in the details of a call that the current task makes."""
-        return "" if self.draws is None else self.draws.checksum
+    def generated_values_checksum(self) -> str:
+        """The `generated_values` in the details of a call that the current task makes."""
+        return "" if self.generated_values is None else self.generated_values.checksum
 
     def note_new_id(self) -> None:
         """Set `has_read_new_id`."""
@@ -392,15 +392,15 @@ class DescribedStep(OperationCall):
         return is_own and not self.caller.may_call(recorded, self)
 
     def mentions(self, text: str) -> bool:
-        return super().mentions(text) or self._holds(text) or text in repr(self.identify().surroundings.attributes)
+        return super().mentions(text) or self._holds(text) or text in repr(self.identify().captured_state.attributes)
 
     def _is_other_function(self, recorded: Recorded) -> bool:
         """Return whether an edit has put another lambda or object in the place of an interrupted step."""
         is_edited = recorded.is_interrupted and recorded.digest and not self.caller.has_written(recorded)
-        return bool(is_edited) and self.identify().likeness(recorded, in_place=False) is Likeness.OTHER
+        return bool(is_edited) and self.identify().match_result(recorded, in_place=False) is MatchResult.OTHER
 
     def _holds(self, text: str) -> bool:
-        return not self.definition.origin and text in repr(self.identify().surroundings.held)
+        return not self.definition.origin and text in repr(self.identify().captured_state.held)
 
     def is_accepted(self, recorded: Recorded) -> bool:
         digests = (

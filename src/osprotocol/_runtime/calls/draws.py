@@ -12,17 +12,17 @@ from contextvars import ContextVar
 
 from osprotocol._lifecycle.positions import groups_around
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.compat.old_journals import counts_draws, has_room_for_draws
+from osprotocol._runtime.compat.old_journals import counts_generated_values, has_room_for_generated_values
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.stored.fingerprints import UNSURE_DRAWS
+from osprotocol._runtime.stored.fingerprints import UNCERTAIN_GENERATED_VALUES
 from osprotocol._runtime.subjects import short_digest
 
 _seen: ContextVar[int] = ContextVar("osprotocol_draws", default=0)
 """The sum of the digests of the draws that the code of this task has seen."""
 
 
-class Draws:
+class GeneratedValues:
     """The draws of one pass through a run's code.
 
     Attributes:
@@ -31,8 +31,10 @@ class Draws:
     """
 
     def __init__(self, history: History, state: RunState) -> None:
-        self.are_counted = counts_draws(history, state)
-        self._unmarked = UNSURE_DRAWS if not self.are_counted and has_room_for_draws(history) else ""
+        self.are_counted = counts_generated_values(history, state)
+        self._unmarked = (
+            UNCERTAIN_GENERATED_VALUES if not self.are_counted and has_room_for_generated_values(history) else ""
+        )
         calls = (one for one in (*history.reusable, *history.undone) if one.kind in ("step", "child"))
         self.unconfirmed = set(map(self._checksum_of, calls)) - {""}
         self._confirmed = {""}
@@ -66,23 +68,23 @@ class Draws:
 
     @property
     def checksum(self) -> str:
-        """The checksum for the records of a call that the current task makes. `UNSURE_DRAWS` is never confirmed."""
-        return UNSURE_DRAWS if self.are_in_doubt else _checksum()
+        """The checksum for the records of a call that the current task makes. `UNCERTAIN_GENERATED_VALUES` is never confirmed."""
+        return UNCERTAIN_GENERATED_VALUES if self.are_uncertain else _checksum()
 
     def note_reuse(self, position: str, reused: Recorded) -> None:
         """Note that the current task reuses a record. A call that has no checksum gets that of this task."""
         self.confirm(position, reused)
-        if reused.is_call and not reused.details.draws:
-            reused.add_draws(self.checksum)
+        if reused.is_call and not reused.details.generated_values:
+            reused.add_generated_values(self.checksum)
 
     @property
-    def are_in_doubt(self) -> bool:
+    def are_uncertain(self) -> bool:
         """Whether the draws of the current task may be others than in an earlier attempt."""
         return bool(self.unconfirmed) and _checksum() not in self._confirmed
 
     def confirm(self, position: str, recorded: Recorded) -> None:
         """Note that the current task repeats a recorded call at a position."""
-        is_in_place = not self.are_counted and not recorded.details.draws and recorded.position == position
+        is_in_place = not self.are_counted and not recorded.details.generated_values and recorded.position == position
         if self.unconfirmed and (is_in_place or self._checksum_of(recorded) == _checksum()):
             self._confirmed.add(_checksum())
             self.unconfirmed.discard(_checksum())
@@ -93,7 +95,7 @@ class Draws:
         return checksum in self.unconfirmed and (checksum != _checksum() or self._has_late_uuid)
 
     def _checksum_of(self, recorded: Recorded) -> str:
-        return recorded.details.draws or self._unmarked
+        return recorded.details.generated_values or self._unmarked
 
 
 def _checksum() -> str:

@@ -48,10 +48,10 @@ class Edit(NamedTuple):
         return [self.old, self.new, *sorted(self.names)]
 
 
-def accepted_edits(accepts: Accepts, edition: str) -> Iterator[Edit]:
+def accepted_edits(accepts: Accepts, source_version: str) -> Iterator[Edit]:
     """Yield the edits that people have accepted at every position, for one edition of the code."""
     for accept in accepts.unused.values():
-        stored = decode(accept.value).get("edit") if accept.edition == edition else None
+        stored = decode(accept.value).get("edit") if accept.source_version == source_version else None
         if stored:
             old, new, *names = stored
             yield Edit(old, new, frozenset(names))

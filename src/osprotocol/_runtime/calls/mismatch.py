@@ -10,7 +10,7 @@ from osprotocol._lifecycle.saga_records import UNDO_REGISTERED
 from osprotocol._runtime.calls.arguments import with_serialized
 from osprotocol._runtime.calls.describe import Caller, OperationCall
 from osprotocol._runtime.calls.edits import PATCH_ADVICE, Edit, edit_of, lines_for, parameter_of
-from osprotocol._runtime.calls.identity import Likeness
+from osprotocol._runtime.calls.identity import MatchResult
 from osprotocol._runtime.failures import text_of
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.events import CRASH, RENAME
@@ -157,7 +157,7 @@ def after_crash(position: str, asked: str, caller: Caller) -> Difference:
         f"At position {position}, a worker with other code was lost while it may have been executing a step. "
         f"The code now has {asked} there"
     )
-    accept = CRASH, caller.workflow._edition
+    accept = CRASH, caller.workflow._source_version
     return Difference(position, "a step that may have begun", asked, text, {"interrupted": True}, accept)
 
 
@@ -215,7 +215,7 @@ class Match(NamedTuple):
     """A record, and how a call compares with it. `doubt` says why other arguments do not prove another call."""
 
     recorded: Recorded
-    likeness: Likeness
+    match_result: MatchResult
     doubt: str | None = None
 
 
@@ -223,7 +223,7 @@ def uncertain_call_request(match: Match, position: str, name: str) -> tuple[str,
     """Return the prompt and the payload of the request that asks a person whether a call was made before."""
     recorded, outcome = match.recorded, match.recorded.completed
     why = "its function, its object or an argument that is not data cannot be compared"
-    if match.likeness is Likeness.CHANGED:
+    if match.match_result is MatchResult.CHANGED:
         why = "its function, its object, a context variable, or an argument's type or attributes have changed"
     accept = "" if outcome is None else "'accept' to use the earlier outcome, "
     what = "Step" if recorded.kind == "step" else "Child run"

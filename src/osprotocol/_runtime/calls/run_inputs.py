@@ -9,7 +9,7 @@ from osprotocol._runtime.calls.arguments import arguments_digest
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import ARGUMENTS_LENGTH, Fingerprint, IdentityDigests, format_fingerprint
-from osprotocol._values.annex import without_annex
+from osprotocol._values.annex import without_metadata
 from osprotocol._values.identity.content import Content, as_json
 from osprotocol._values.identity.sets import Reordered
 from osprotocol._values.json import digest
@@ -25,15 +25,15 @@ def child_digest(workflow: Workflow[..., Any], data: bytes, start_key: str | Non
         arguments = arguments_digest((content.read(workflow.parameters.load(data)),), {})
         kinds = arguments_digest((sorted(map(repr, content.types)),), {})
     else:
-        annex = comparable(data)[len(without_annex(data)) :]
+        metadata = comparable(data)[len(without_metadata(data)) :]
         arguments = old_child_digest(data)
-        kinds = digest(annex)[:ARGUMENTS_LENGTH] if annex else ""
+        kinds = digest(metadata)[:ARGUMENTS_LENGTH] if metadata else ""
     return format_fingerprint(Fingerprint(arguments, identity=IdentityDigests(kinds), start_key=start_key))
 
 
 def old_child_digest(data: bytes) -> str:
     """Return the digest that release 62416b8 computed."""
-    return arguments_digest((without_annex(data).decode(),), {})
+    return arguments_digest((without_metadata(data).decode(),), {})
 
 
 def is_same_input(
@@ -42,7 +42,7 @@ def is_same_input(
     """Return whether the `stored` input of a record's run, with its digest, is `data` under the current types."""
     if isinstance(data, Reordered):
         old = data.former
-        digests = child_digest(workflow, old), old_child_digest(old), first_release.child_digest(without_annex(old))
+        digests = child_digest(workflow, old), old_child_digest(old), first_release.child_digest(without_metadata(old))
         of_input = format_fingerprint(recorded.fingerprint._replace(start_key=None))
         if of_input in digests or is_same_input(recorded, stored, workflow, old):
             return True
@@ -59,4 +59,4 @@ def _by_cells(arguments: Any) -> tuple[bytes, list[str]] | None:
     """Return the content and the types of an input whose stored form depends on versions; None for any other."""
     content = Content(is_portable=True)
     text = as_json(content.read(arguments))
-    return (text, sorted(map(repr, content.types))) if content.is_restated else None
+    return (text, sorted(map(repr, content.types))) if content.has_legacy_digest else None

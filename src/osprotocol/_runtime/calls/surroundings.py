@@ -43,7 +43,7 @@ _SERVICE_LIBRARIES = (
 """Libraries whose objects have state and no content."""
 
 
-class Surroundings:
+class CapturedState:
     """The visible facts about a step's function and its live objects, grouped by what a difference would prove.
 
     Args:
@@ -65,7 +65,7 @@ class Surroundings:
         mutable: the objects without a name whose content was read.
         objects: the live objects without a name.
         packages: those for which it has mattered whether they are installed.
-        restated: the groups of facts in which `is_portable` makes a difference.
+        legacy_groups: the groups of facts in which `is_portable` makes a difference.
         foreign: the groups with facts that an upgrade of a library may change.
         lambda_code: of the step itself, if that is a lambda.
         has_bytecode: the source of a lambda was not read.
@@ -89,7 +89,7 @@ class Surroundings:
         self.mutable: list[Any] = []
         self.objects: list[Any] = []
         self.packages: set[str] = set()
-        self.restated: set[str] = set()
+        self.legacy_groups: set[str] = set()
         self.foreign: set[str] = set()
         self.lambda_code: CodeType | None = None
         self.is_opaque = self.is_unknown = self.is_cut = self.has_bytecode = self.is_private_cut = False
@@ -114,10 +114,10 @@ class Surroundings:
         for name, value in variables:
             cls = type(value)
             if cls.__module__ == "builtins" or kind_of(value) == "atom" or not self._is_library(cls.__module__):
-                inner = Surroundings(self._scope, self._moved, is_portable=self._is_portable)
+                inner = CapturedState(self._scope, self._moved, is_portable=self._is_portable)
                 inner.add(value, None)
                 self.packages |= inner.packages
-                self.restated |= {"state"} if inner.restated else set()
+                self.legacy_groups |= {"state"} if inner.legacy_groups else set()
                 facts = repr([inner.names, inner.held, inner.attributes])
                 self.state += [] if run_id in facts else [(name, facts)]
 
@@ -166,8 +166,8 @@ class Surroundings:
     def _data(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
         content = Content(self._parts_left - 1, is_portable=self._is_portable)
         into.append((path, text := as_json(content.read(value, path))))
-        if content.is_restated:
-            self.restated |= {"kinds", self._group_of(into)}
+        if content.has_legacy_digest:
+            self.legacy_groups |= {"kinds", self._group_of(into)}
         if isinstance(value, BaseModel) and self._scope.is_infrastructure(type(value).__module__):
             self.foreign |= {"kinds", self._group_of(into)}
         if into is self.held and kind_of(value) != "atom":
@@ -222,7 +222,7 @@ class Surroundings:
             self.foreign.add(self._group_of(kinds))
         if self._is_portable and (portable := _portable_origin(origin, package)):
             origin, package = portable
-            self.restated |= {self._group_of(kinds), "state"}
+            self.legacy_groups |= {self._group_of(kinds), "state"}
         kinds.append((path, origin))
         self.state.append((path, package))
         if isinstance(function, FunctionType):
@@ -233,7 +233,7 @@ class Surroundings:
         words, syntax = source or (bytecode_words(code), code.co_code)
         into.append((path, words))
         self.state.append((path, syntax))
-        self.restated.add(self._group_of(into))
+        self.legacy_groups.add(self._group_of(into))
         self.has_bytecode |= source is None
         if path is None:
             self.lambda_code = code
@@ -244,7 +244,7 @@ class Surroundings:
             portable, released = vars(function).get(TOPIC, ("", ""))
             if topic := portable if self._is_portable else released:
                 self.text.append((path, topic))
-                self.restated |= {"text"} if portable != released else set()
+                self.legacy_groups |= {"text"} if portable != released else set()
                 self.is_opaque |= topic.startswith(BLURRED)
             if hasattr(function, "__wrapped__"):
                 self._value(function.__wrapped__, path, into, depth)
@@ -305,10 +305,10 @@ class Surroundings:
 
 
 def has_changed(watched: Any, before: bytes) -> bool:
-    """Return whether the content of a value in `Surroundings.watched` has changed."""
+    """Return whether the content of a value in `CapturedState.watched` has changed."""
     try:
         return _content_of(watched) != before
-    except Exception:  # noqa: BLE001 - as in `Surroundings.add`
+    except Exception:  # noqa: BLE001 - as in `CapturedState.add`
         return False
 
 

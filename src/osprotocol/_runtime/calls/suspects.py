@@ -10,7 +10,7 @@ from itertools import chain, islice
 
 from osprotocol._runtime.calls.by_name import with_equal_scalars
 from osprotocol._runtime.calls.describe import Caller, OperationCall
-from osprotocol._runtime.calls.identity import Likeness
+from osprotocol._runtime.calls.identity import MatchResult
 from osprotocol._runtime.calls.mismatch import (
     NEW_ID,
     Match,
@@ -27,14 +27,14 @@ def suspects(caller: Caller, position: str, call: OperationCall) -> list[Match]:
     """Return the records that a call may repeat, after an edit or because a value of ours has changed."""
     for find, doubt in _AFTER_AN_EDIT:
         if (found := find(caller, position, call)) is not None:
-            return [Match(found, Likeness.CHANGED, doubt)]
+            return [Match(found, MatchResult.CHANGED, doubt)]
     if caller.has_read_new_id and any(map(call.mentions, _pieces_of_id(caller))):
         return _in_doubt(_with_earlier_id(caller, call), f"it has the id of this run: {NEW_ID}")
-    return _in_doubt(_with_shifted_draws(caller, call), _SHIFTED)
+    return _in_doubt(_with_shifted_generated_values(caller, call), _SHIFTED)
 
 
 def _in_doubt(records: Iterable[Recorded], doubt: str) -> list[Match]:
-    return [Match(record, Likeness.CHANGED, doubt) for record in records]
+    return [Match(record, MatchResult.CHANGED, doubt) for record in records]
 
 
 def _namesakes(caller: Caller, call: OperationCall) -> Iterable[Recorded]:
@@ -101,7 +101,7 @@ def _pieces_of_id(caller: Caller) -> tuple[str, str]:
 
 def _with_earlier_id(caller: Caller, call: OperationCall) -> Iterable[Recorded]:
     records = _namesakes(caller, call)
-    if caller.draws is not None and caller.draws.are_in_doubt:
+    if caller.generated_values is not None and caller.generated_values.are_uncertain:
         return records  # draws may explain the other differences
     pieces = _pieces_of_id(caller)
     return (record for record in records if _differs_only_in(pieces, call, record))
@@ -112,7 +112,7 @@ def _differs_only_in(texts: tuple[str, ...], call: OperationCall, recorded: Reco
     return all(any(text in part for text in texts) for part in parts)
 
 
-def _with_shifted_draws(caller: Caller, call: OperationCall) -> Iterable[Recorded]:
-    if caller.draws is None or not caller.draws.are_in_doubt:
+def _with_shifted_generated_values(caller: Caller, call: OperationCall) -> Iterable[Recorded]:
+    if caller.generated_values is None or not caller.generated_values.are_uncertain:
         return ()
-    return filter(caller.draws.may_have_shifted, _namesakes(caller, call))
+    return filter(caller.generated_values.may_have_shifted, _namesakes(caller, call))

@@ -16,7 +16,7 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.compat.old_digests import arguments_digest
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._values.annex import without_annex
+from osprotocol._values.annex import without_metadata
 from osprotocol.errors import ApprovalRejectedError, ChildFailedError, InputExpiredError, StepFailedError
 from osprotocol.protocol.retry import Retry
 from osprotocol.workflow import StepDefinition, step_definition
@@ -57,7 +57,7 @@ def _untyped() -> Any:
 
 def recorded_child(state: RunState, recorded: Recorded, data: bytes) -> bool:
     """Return whether a record is the one that the first release wrote for a child run with this input."""
-    return state.is_from_first_release and recorded.digest == child_digest(without_annex(data))
+    return state.is_from_first_release and recorded.digest == child_digest(without_metadata(data))
 
 
 def child_digest(named_input: bytes) -> str:

@@ -7,19 +7,19 @@ from osprotocol._lifecycle.positions import after, groups_around, host_of, parts
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.stored.markers import WHOLE_RUN, CountedDraws
+from osprotocol._runtime.stored.markers import WHOLE_RUN, CountedGeneratedValues
 from osprotocol._values.json import decode
 
 
-def counts_draws(history: History, state: RunState) -> bool:
+def counts_generated_values(history: History, state: RunState) -> bool:
     """Return False if a release up to 0.2.0 may have drawn for this chapter, or for the one that it continues."""
-    if history.markers.has(WHOLE_RUN, CountedDraws()):
+    if history.markers.has(WHOLE_RUN, CountedGeneratedValues()):
         return True
     has_old_source = state.is_copied and not decode(state.origin).get("countsDraws")
     return not (history.has_old_claim or has_old_source)
 
 
-def has_room_for_draws(history: History) -> bool:
+def has_room_for_generated_values(history: History) -> bool:
     """Return whether code may have drawn after the failure. Each draw leaves a gap between the recorded positions."""
     records = (*history.reusable, *history.undone, *history.displaced.values())
     positions = {record.position for record in records if record.kind != "value"}

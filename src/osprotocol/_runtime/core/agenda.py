@@ -15,7 +15,7 @@ from osprotocol._foundation.clock import Timer
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.core.branches import Branch, BranchGroup, Wait
-from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.gate import StartBarrier
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._store.transaction import Operation
@@ -57,16 +57,16 @@ class _Item(NamedTuple):
     is_retry: bool = False
 
 
-class Agenda:
+class OutcomeQueue:
     """The undelivered outcomes and the timers of an attempt.
 
     In a `ctx.first` they are delivered one at a time, so a branch can reach its next wait before a later one arrives.
     """
 
-    def __init__(self, journal: Journal, gate: Gate) -> None:
-        self._journal, self._gate, self._scheduler = journal, gate, gate.scheduler
+    def __init__(self, journal: Journal, barrier: StartBarrier) -> None:
+        self._journal, self._barrier, self._scheduler = journal, barrier, barrier.scheduler
         self._claim, self._clock = journal.claim, journal.claim.owner.clock
-        journal.residence.pending_work.watch(self)
+        journal.eviction.pending_work.watch(self)
         self._numbers = itertools.count()
         self._timers: list[_Item] = []
         self._arrived: list[_Item] = []
@@ -128,7 +128,7 @@ class Agenda:
         try:
             await self._await(Moment(self._clock.now() - race.lag, event), branch)
         except BaseException:
-            self._journal.out.record_late(outcome)
+            self._journal.write_buffer.record_late(outcome)
             raise
 
     async def await_old_turn(self, branch: Branch, outcome: Event) -> None:
@@ -168,7 +168,7 @@ class Agenda:
     def deliver_next(self) -> bool:
         """Record and queue the next outcomes, and return whether there were any. All branches are suspended."""
         has_moved = False
-        if self._gate.is_paused and not self._steps:
+        if self._barrier.is_paused and not self._steps:
             return False  # a step's outcome must be recorded even then, after all that preceded it
         left = _BATCH_SIZE
         while not self._scheduler.pending_lookups and (item := self._next()) is not None:
@@ -187,7 +187,7 @@ class Agenda:
     def _deliver(self, item: _Item, race: BranchGroup | None) -> None:
         if self._withdrawn.pop(item.wait, None) is None and race is not None:
             self._note_lag(item, race)
-        self._journal.residence.activate()
+        self._journal.eviction.activate()
         if item.wait in self._steps:
             self._scheduler.resolve(item.wait)
             return
@@ -221,7 +221,7 @@ class Agenda:
                 self._claim.lose(operation.error)
             self._scheduler.pump()
 
-        self._journal.out.send(
+        self._journal.write_buffer.send(
             c.TimerDue(ends_cleanup=False), self._scheduler.expect(checked, is_busy=True, for_outcome=True)
         )
         return True

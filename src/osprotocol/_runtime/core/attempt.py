@@ -23,14 +23,14 @@ from osprotocol._lifecycle.step_limits import LimitedCall, StepSlot
 from osprotocol._runtime.calls.compare import Difference, Matcher, accepted_edits, after_crash
 from osprotocol._runtime.calls.describe import Caller
 from osprotocol._runtime.core.accounting import is_stuck, not_claimed, open_records
-from osprotocol._runtime.core.agenda import Agenda
+from osprotocol._runtime.core.agenda import OutcomeQueue
 from osprotocol._runtime.core.attention import stop_for, untried_codes
 from osprotocol._runtime.core.branches import Branch, HostedCode, hosted_code
 from osprotocol._runtime.core.cancellation import Cancellation
 from osprotocol._runtime.core.claim import Claim, Owner
 from osprotocol._runtime.core.diagnostics import Diagnostics
 from osprotocol._runtime.core.driver import Stall, abandoned, drive
-from osprotocol._runtime.core.gate import CancelShield, Gate
+from osprotocol._runtime.core.gate import CancelShield, StartBarrier
 from osprotocol._runtime.core.host_ends import HostEnds
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.pending_work import PendingWork
@@ -38,7 +38,7 @@ from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.core.pools.process_pool import StepProcesses
 from osprotocol._runtime.core.pools.running_steps import RunningStep, RunningSteps
 from osprotocol._runtime.core.pools.threads import StepThreads
-from osprotocol._runtime.core.residence import Residence
+from osprotocol._runtime.core.residence import Eviction
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
@@ -64,16 +64,16 @@ executing_attempt: ContextVar[Attempt | None] = ContextVar("osprotocol_attempt",
 class Limits(Protocol):
     """The limits of steps, which all workers share; see `_engine/worker/step_limits.py`."""
 
-    def ask(self, out: WriteBuffer, wanted: LimitedCall, on_answer: Callable[[bool], None]) -> StepSlot:
+    def ask(self, write_buffer: WriteBuffer, wanted: LimitedCall, on_answer: Callable[[bool], None]) -> StepSlot:
         """Take a slot, or join the queue. The slot must be released unless the answer is False."""
 
     def release(self, slot: StepSlot, pause_ms: int = 0) -> None:
         """Free a slot, and let no try of its limit begin for a while."""
 
-    def step_aside(self, out: WriteBuffer, position: str) -> None:
+    def step_aside(self, write_buffer: WriteBuffer, position: str) -> None:
         """Pass on the room that is kept for a woken step, which cannot use it now."""
 
-    def leave(self, out: WriteBuffer, position: str, *, has_lost_limit: bool = False) -> None:
+    def leave(self, write_buffer: WriteBuffer, position: str, *, has_lost_limit: bool = False) -> None:
         """Take a step out of its queue, if it is in one. A deploy may have removed its limit."""
 
 
@@ -184,24 +184,24 @@ class Attempt:
         self.cursor = cursor = ReplayCursor(history)
         self.claim = self._claim(worker, workflow, state)
         self.scheduler = Scheduler(self.claim, self.pump)
-        self.gate = Gate(self.scheduler, cursor)
-        self.out = self._buffer(self.scheduler, cursor)
-        self.pending_work = PendingWork(self.gate, cursor)
-        self.residence = Residence(self.gate, self.out, cursor, self.pending_work)
-        self.journal = Journal(cursor, self.gate, self.out, self.residence)
-        self.cancellation = Cancellation(self.journal, self.gate)
+        self.barrier = StartBarrier(self.scheduler, cursor)
+        self.write_buffer = self._buffer(self.scheduler, cursor)
+        self.pending_work = PendingWork(self.barrier, cursor)
+        self.eviction = Eviction(self.barrier, self.write_buffer, cursor, self.pending_work)
+        self.journal = Journal(cursor, self.barrier, self.write_buffer, self.eviction)
+        self.cancellation = Cancellation(self.journal, self.barrier)
         self.diagnostics = Diagnostics(self.scheduler)
-        self.caller = Caller(workflow, state.id, history, cursor, self.out, worker.variables, hosted_code)
+        self.caller = Caller(workflow, state.id, history, cursor, self.write_buffer, worker.variables, hosted_code)
         self.sagas: Sagas | None = None
-        self._agenda: Agenda | None = None
+        self._outcome_queue: OutcomeQueue | None = None
         self._locals: dict[type, Any] = {}
 
     @property
-    def agenda(self) -> Agenda:
+    def outcome_queue(self) -> OutcomeQueue:
         """The outcomes and timers that its code waits for."""
-        if self._agenda is None:
-            self._agenda = Agenda(self.journal, self.gate)
-        return self._agenda
+        if self._outcome_queue is None:
+            self._outcome_queue = OutcomeQueue(self.journal, self.barrier)
+        return self._outcome_queue
 
     @cached_property
     def matcher(self) -> Matcher:
@@ -234,7 +234,7 @@ class Attempt:
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any], prefix: str, parent: Branch | None, group: Any) -> Branch:
         """Start a branch whose operations have positions that begin with `prefix`."""
-        branch = Branch(prefix, parent, group, () if parent is None else parent.twins)
+        branch = Branch(prefix, parent, group, () if parent is None else parent.identical_calls)
         self.scheduler.add(branch, self._execute(coroutine, branch))
         return branch
 
@@ -242,7 +242,7 @@ class Attempt:
         result, error, stall = None, None, self.worker.stall
         branch.begin(coroutine)
         try:
-            result = await drive(coroutine, branch, stall, self.residence, self.cancellation, self.diagnostics)
+            result = await drive(coroutine, branch, stall, self.eviction, self.cancellation, self.diagnostics)
         except BaseException as raised:  # noqa: BLE001 - whatever the user's code raises ends its attempt
             error = raised
         finally:
@@ -259,13 +259,13 @@ class Attempt:
     def has_ended(self, error: BaseException | None, result: Any) -> None:
         """Notify the worker that the workflow's function returned or raised."""
         self.worker.attempt_ended(self, error, result)
-        if self.gate.is_cancel_held_back:
+        if self.barrier.is_cancel_held_back:
             self.cancellation.clock.end_shield()
-        if self._agenda is not None:
-            self._agenda.close()
+        if self._outcome_queue is not None:
+            self._outcome_queue.close()
             # Without cycles, all that the attempt holds is freed at once, and not by the garbage collector.
             self.pending_work.watch(None)
-            self._agenda = None
+            self._outcome_queue = None
 
     # --------------------------------------------------------------- operations
 
@@ -300,43 +300,51 @@ class Attempt:
         Raises:
             Unwind: the run leaves memory. BranchStopped: another branch failed.
         """
-        cancellation, out, is_confirmed = self.cancellation, self.out, False
+        cancellation, write_buffer, is_confirmed = self.cancellation, self.write_buffer, False
         while True:
             if self.claim.is_over:
                 raise Unwind
             if branch.group is not None and branch.is_stopped:
                 raise BranchStopped
-            if self.gate.is_blocked(branch):
+            if self.barrier.is_blocked(branch):
                 if not waits_if_held:
                     return
-                await self.scheduler.wait_on(branch, self.gate.enqueue(branch))
+                await self.scheduler.wait_on(branch, self.barrier.enqueue(branch))
             elif cancellation.stragglers and (straggler := cancellation.predecessor_of(branch)):
-                await cancellation.wait_for(branch, straggler, self.agenda)
+                await cancellation.wait_for(branch, straggler, self.outcome_queue)
             elif not durable:
                 return
             else:
-                self.residence.activate()
-                if out.durable < out.seen:
-                    await self.scheduler.wait_on(branch, out.when_synced(), is_busy=True)
+                self.eviction.activate()
+                if write_buffer.durable < write_buffer.seen:
+                    await self.scheduler.wait_on(branch, write_buffer.when_synced(), is_busy=True)
                 elif is_confirmed or not self.worker.liveness.is_late:
                     return
                 else:
-                    out.send(c.Activate(self.claim.epoch, self.claim.seen))  # rejected if another worker has the run
+                    write_buffer.send(
+                        c.Activate(self.claim.epoch, self.claim.seen)
+                    )  # rejected if another worker has the run
                     is_confirmed = True
 
     def may_begin(self, branch: Branch) -> bool:
         """Return whether `pass_boundary` with `durable` would return immediately."""
-        if self.gate.is_blocked(branch):
+        if self.barrier.is_blocked(branch):
             return False
-        self.residence.activate()
-        return not (self.out.durable < self.out.seen or self.worker.liveness.is_late or self.cancellation.stragglers)
+        self.eviction.activate()
+        return not (
+            self.write_buffer.durable < self.write_buffer.seen
+            or self.worker.liveness.is_late
+            or self.cancellation.stragglers
+        )
 
     def begin_step(self, branch: Branch, step: RunningStep) -> None:
         """Let the other branches continue while one executes a step."""
         scheduler = self.scheduler
         self.worker.running.begin(step)
         scheduler.set_step(branch, step.ref)
-        if scheduler.runnable == 0 and (scheduler.deliveries or self.gate.waiting or self._agenda or self.sagas):
+        if scheduler.runnable == 0 and (
+            scheduler.deliveries or self.barrier.waiting or self._outcome_queue or self.sagas
+        ):
             scheduler.loop.call_soon(self.pump)
 
     def end_step(self, branch: Branch, step: RunningStep, *, has_failed: bool = False) -> None:
@@ -346,8 +354,8 @@ class Attempt:
 
     async def await_turn(self, branch: Branch, outcome: c.Entry) -> None:
         """Before the outcome of a step is recorded, let earlier ones of its `ctx.first` enter the journal."""
-        if self._agenda is not None and (race := branch.race) is not None:
-            await self._agenda.await_turn(branch, race, outcome)
+        if self._outcome_queue is not None and (race := branch.race) is not None:
+            await self._outcome_queue.await_turn(branch, race, outcome)
 
     # ----------------------------------------------------------------- delivery
 
@@ -355,34 +363,34 @@ class Attempt:
         """Apply a committed change of this run, made by any process. `changes` may include other runs."""
         claim, (state, events) = self.claim, changes[self.claim.key]
         if not claim.update(state):
-            self.residence.fence()
+            self.eviction.fence()
             return
         if claim.phase is Phase.LOADING:
             self.journal.keep_unread(events)
             return
         if state.executing and claim.phase is Phase.AWAITING:
-            self.residence.activate(is_stored=True)
-        self.gate.update()
+            self.eviction.activate(is_stored=True)
+        self.barrier.update()
         if state.cancel != "none":
             self.cancellation.update()
-        if self.journal.apply(changes) and self._agenda is not None:
-            self._agenda.shift()
-        if state.cancel == "asked" and "cancel" not in self.residence.verdicts:
+        if self.journal.apply(changes) and self._outcome_queue is not None:
+            self._outcome_queue.shift()
+        if state.cancel == "asked" and "cancel" not in self.eviction.verdicts:
             self.worker.judge_cancel(self)
         if self.scheduler.runnable == 0:
             self.pump()
 
     def pump(self) -> None:
         """Deliver what is next, if all branches are suspended."""
-        claim, scheduler, gate = self.claim, self.scheduler, self.gate
+        claim, scheduler, barrier = self.claim, self.scheduler, self.barrier
         # The first two conditions are `PendingWork.is_code_running`, inlined because every step gets here.
-        if scheduler.runnable or "spreading" in gate.holds or claim.is_over or claim.phase is Phase.WARM:
+        if scheduler.runnable or "spreading" in barrier.holds or claim.is_over or claim.phase is Phase.WARM:
             return
         if not self.cursor.is_caught_up:
             self._replay_next()
         elif self.sagas is not None and self.sagas.advance():
             return
-        elif scheduler.busy and not (scheduler.deliveries or gate.waiting or self._agenda or gate.holds):
+        elif scheduler.busy and not (scheduler.deliveries or barrier.waiting or self._outcome_queue or barrier.holds):
             return  # it only waits for a step or a commit
         elif self.diagnostics.error is not None and not self._owes_undos:
             self._on_idle()
@@ -395,22 +403,22 @@ class Attempt:
         return self.sagas is not None and self.sagas.has_open_block
 
     def _deliver_new(self) -> None:
-        scheduler, gate = self.scheduler, self.gate
+        scheduler, barrier = self.scheduler, self.barrier
         # A recorded outcome precedes the cancel even in a paused run, since a replay delivers in that order.
-        if scheduler.deliveries and (not gate.is_paused or gate.is_cancel_pending):
+        if scheduler.deliveries and (not barrier.is_paused or barrier.is_cancel_pending):
             wait, value = scheduler.deliveries.popleft()
             if wait.done():
                 self.pump()
                 return
-            self.residence.activate()
+            self.eviction.activate()
             scheduler.resolve(wait, value)
-        elif gate.waiting and gate.is_open:
+        elif barrier.waiting and barrier.is_open:
             self.matcher.forget_new_calls()
-            gate.admit()
+            barrier.admit()
             self.pump()  # in case no branch was waiting any more
-        elif self._agenda is not None and self._agenda.deliver_next():
+        elif self._outcome_queue is not None and self._outcome_queue.deliver_next():
             self.pump()
-        elif gate.is_cancel_pending:
+        elif barrier.is_cancel_pending:
             self._handle_new_cancel()
         else:
             self._on_idle()
@@ -443,7 +451,7 @@ class Attempt:
 
     def _handle_new_cancel(self) -> None:
         """Deliver the cancel, unless the code is in a `finally` block that can still finish."""
-        cancellation, shield = self.cancellation, self.gate.shield
+        cancellation, shield = self.cancellation, self.barrier.shield
         if shield is not None:
             self._handle_held_back_cancel(shield)
         elif cancellation.let_hosted_code_catch_up():
@@ -480,11 +488,11 @@ class Attempt:
             self.diagnostics.unawaited.clear()  # the cancel may keep the code from ever awaiting them
 
     def _on_idle(self) -> None:
-        is_cancelling = self.gate.is_cancel_pending or "cancel" in self.residence.verdicts
-        is_timing_out = is_overdue(self.claim.state) and not self.gate.is_halted
+        is_cancelling = self.barrier.is_cancel_pending or "cancel" in self.eviction.verdicts
+        is_timing_out = is_overdue(self.claim.state) and not self.barrier.is_halted
         if self.pending_work.has_work_in_flight or is_cancelling or is_timing_out:
             return
-        if self.diagnostics.error is not None and not (self.gate.is_paused or self._owes_undos):
+        if self.diagnostics.error is not None and not (self.barrier.is_paused or self._owes_undos):
             self.worker.fail_attempt(self, self.diagnostics.error)
         else:
             self.cancellation.rest()
@@ -511,12 +519,12 @@ class Attempt:
             self._stop_for(difference._replace(may_replace=True))  # nobody is asked, even if that worker is gone by now
 
     def _stop_for(self, difference: Difference) -> None:
-        self.gate.hold("mismatch")
+        self.barrier.hold("mismatch")
         if self.cursor.declined or (difference.edit and difference.accept):
-            self.residence.leave(None)
+            self.eviction.leave(None)
             self.worker.diagnose(self, difference)
         else:
-            stop_for(self.out, self.residence, self.history, difference)
+            stop_for(self.write_buffer, self.eviction, self.history, difference)
 
     def may_have_late_patch(self) -> bool:
         """Return whether a patch was false for want of a record, and no rehearsal has confirmed that."""
@@ -527,14 +535,14 @@ class Attempt:
         """Return whether a person has accepted the same edit of this code at every position."""
         if difference.edit is None:
             return False
-        accepted = accepted_edits(self.history.accepts, self.claim.workflow._edition)
+        accepted = accepted_edits(self.history.accepts, self.claim.workflow._source_version)
         return any(edit.covers(difference.edit) for edit in accepted)
 
     @property
     def crashes(self) -> list[Crash]:
         """The crashes of other code than this. A task has one step, whose key is never in doubt."""
         crashes = () if self.claim.workflow._is_task else self.history.crashes
-        return [one for one in crashes if not any(map(self.caller.is_edition, one.editions))]
+        return [one for one in crashes if not any(map(self.caller.is_source_version, one.source_versions))]
 
     def crashes_at(self, position: str) -> list[Crash]:
         """Return the crashes in which other code may have begun a step at a position, and left no record."""

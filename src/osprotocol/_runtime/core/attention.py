@@ -9,7 +9,7 @@ from osprotocol._lifecycle.formats import SAFE_RECOVERY, tried_field
 from osprotocol._lifecycle.holds import attention_for
 from osprotocol._runtime.calls.compare import INPUT, Difference
 from osprotocol._runtime.core.claim import Claim
-from osprotocol._runtime.core.residence import Residence
+from osprotocol._runtime.core.residence import Eviction
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.stored.events import MISMATCHED
@@ -29,12 +29,12 @@ def untried_codes(claim: Claim, history: History, for_input: bool) -> set[str]:
     return {one.code for one in found} - tried
 
 
-def stop_for(out: WriteBuffer, residence: Residence, history: History, difference: Difference) -> None:
+def stop_for(write_buffer: WriteBuffer, eviction: Eviction, history: History, difference: Difference) -> None:
     """Stop a run whose code and journal disagree, before it has any further effect.
 
     If another worker has other code that has not failed on the run, release the run to it. Otherwise, ask a person.
     """
-    claim = out.claim
+    claim = write_buffer.claim
     worker, key, workflow, for_input = claim.owner, claim.key, claim.workflow, difference.key == INPUT
     codes = {"code": workflow.code, "inputCode": workflow._input_code} if for_input else {"code": workflow.code}
     tried = {*history.mismatched_codes, *codes.values()}
@@ -42,7 +42,7 @@ def stop_for(out: WriteBuffer, residence: Residence, history: History, differenc
     authors, has_cleanup = {one.code for one in history.recorded.values()}, _may_have_cleanup(claim, history)
 
     def record_mismatch(transaction: Transaction) -> Any:
-        if transaction.state(key).cancel == "asked" and "cancel" in residence.verdicts:
+        if transaction.state(key).cancel == "asked" and "cancel" in eviction.verdicts:
             return None  # the verdict needs this claim, and releases it
         state = transaction.apply(key, c.Note(MISMATCHED, note)).state
         workers = transaction.rows("living_workers")
@@ -62,8 +62,8 @@ def stop_for(out: WriteBuffer, residence: Residence, history: History, differenc
             return open_attention_request(claim, difference.prompt, payload, transaction)
         return claim.hand_over(transaction, to_others=bool(others))
 
-    out.transact(record_mismatch)
-    residence.leave(None)
+    write_buffer.transact(record_mismatch)
+    eviction.leave(None)
 
 
 def _may_have_cleanup(claim: Claim, history: History) -> bool:

@@ -16,7 +16,7 @@ from osprotocol._introspection.cleanup import application_frames, frames_of, fra
 from osprotocol._runtime.core.claim import Claim, StepRef
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
-from osprotocol._runtime.stored.fingerprints import Twin
+from osprotocol._runtime.stored.fingerprints import IdenticalCall
 
 BESIDE = "__osp_beside__"
 """An attribute of the error of a gather: the positions of the failures after which its other branches cleaned up.
@@ -144,14 +144,14 @@ class Branch:
         cancelled_at: the position at which it got its cancel. From then on, the groups around it do not affect it.
         hosted: the `ctx.host` that it waits for.
         last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that wait ended.
-        twins: return the twins that the records of its steps carry.
+        identical_calls: return the twins that the records of its steps carry.
         outside: for each block of `ctx.saga` that it is in, from the outermost, its `prefix` and `count` around that.
     """
 
     prefix: str
     parent: Branch | None
     group: Any
-    twins: tuple[Callable[[], Twin], ...] = ()
+    identical_calls: tuple[Callable[[], IdenticalCall], ...] = ()
     coroutine: Any = None
     calling_task: asyncio.Task[Any] | None = None
     count: int = 0
@@ -227,9 +227,9 @@ class Branch:
         """Note the `ctx.host` that it waits for, or that this has ended."""
         self.hosted = hosted
 
-    def add_twins(self, twins: tuple[Callable[[], Twin], ...]) -> None:
+    def add_identical_calls(self, identical_calls: tuple[Callable[[], IdenticalCall], ...]) -> None:
         """Let the records of its steps carry further twins."""
-        self.twins += twins
+        self.identical_calls += identical_calls
 
     def note_wait(self, ended_at: int) -> None:
         """Note that its newest operation was a wait in a `ctx.first`."""

@@ -1,7 +1,7 @@
 """`Cancellation`: delivers cancels, and waits for stopped work: threads, child runs and hosted operations.
 
 The code gets its cancel or its timeout at once, as it does in a replay. Only the start of its next operation waits.
-The exception is code that is already in a cleanup: then the cancel is held back, and the `Gate` says so meanwhile.
+The exception is code that is already in a cleanup: then the cancel is held back, and the `StartBarrier` says so meanwhile.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from osprotocol._lifecycle.formats import STABLE_REPLAY, STOPPED_WORK
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.positions import after, group_of, groups_around, host_of, is_beside
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.core.agenda import Agenda
+from osprotocol._runtime.core.agenda import OutcomeQueue
 from osprotocol._runtime.core.branches import Branch, StopWait, Wait
 from osprotocol._runtime.core.claim import StepRef
 from osprotocol._runtime.core.cleanup_clock import CleanupClock
-from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.gate import StartBarrier
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.shield import Shield, interrupted_cleanup
 from osprotocol._runtime.failures import summary_of
@@ -76,8 +76,8 @@ class Cancellation:
 
     unfinished: c.UnfinishedCleanup | None = None
 
-    def __init__(self, journal: Journal, gate: Gate) -> None:
-        self._journal, self._claim, self._gate, self._scheduler = journal, journal.claim, gate, gate.scheduler
+    def __init__(self, journal: Journal, barrier: StartBarrier) -> None:
+        self._journal, self._claim, self._barrier, self._scheduler = journal, journal.claim, barrier, barrier.scheduler
         self.is_delivered, self._awaited_until = False, 0
         self.stragglers: dict[Straggler, None] = {}
         self.draining: dict[str, Draining] = {}
@@ -88,23 +88,23 @@ class Cancellation:
     @cached_property
     def clock(self) -> CleanupClock:
         """The time for the run's cleanup."""
-        return CleanupClock(self._scheduler, self._journal.out)
+        return CleanupClock(self._scheduler, self._journal.write_buffer)
 
     @property
     def is_cleaning_up(self) -> bool:
         """Whether the run is cancelled, and whatever its code begins now is cleanup."""
-        return self.is_delivered or self._gate.is_cancel_held_back
+        return self.is_delivered or self._barrier.is_cancel_held_back
 
     def update(self) -> None:
         """Hold the attempt for as long as its code has yet to receive a cancel."""
-        self._gate.hold("cancel", self._claim.state.cancel == "cancelling" and not self.is_delivered)
+        self._barrier.hold("cancel", self._claim.state.cancel == "cancelling" and not self.is_delivered)
 
     def judged(self, operation: Operation) -> None:
         """Continue after the verdict of `before_cancel` was committed."""
-        self._journal.residence.set_judging("cancel", False)
+        self._journal.eviction.set_judging("cancel", False)
         if operation.error is not None:
             self._claim.lose(operation.error)
-        elif "mismatch" in self._gate.holds:
+        elif "mismatch" in self._barrier.holds:
             self._claim.release()
         else:
             self._scheduler.pump()
@@ -114,7 +114,7 @@ class Cancellation:
         shield = Shield(self._scheduler, self._journal.history, self.clock, self.draining)
         if not shield.is_needed():
             return False
-        self._gate.hold_back_cancel(shield)
+        self._barrier.hold_back_cancel(shield)
         self.clock.begin_shield()
         self._record_wait()
         for until in shield.retry_delays():
@@ -123,7 +123,7 @@ class Cancellation:
 
     def exposed_steps(self) -> list[Branch]:
         """Return the branches whose steps stop although the cancel is held back. Hosted code stops its own."""
-        shield = self._gate.shield
+        shield = self._barrier.shield
         assert shield is not None
         executing = (branch for branch in self._scheduler.branches.values() if branch.step is not None)
         return [branch for branch in executing if not (shield.covers(branch) or host_of(branch.position))]
@@ -138,8 +138,8 @@ class Cancellation:
             return False
         if self.unfinished is None and (problem := interrupted_cleanup(self._scheduler)) is not None:
             self.unfinished = c.UnfinishedCleanup(problem)
-        if self._gate.is_cancel_held_back:
-            self._gate.stop_holding_back_cancel()
+        if self._barrier.is_cancel_held_back:
+            self._barrier.stop_holding_back_cancel()
             self.clock.end_shield()
             self._record_wait()  # the handlers get a period of their own
         self.is_delivered = True
@@ -147,9 +147,9 @@ class Cancellation:
         if live:
             with suppress(Unwind):
                 self._journal.record(c.Entry(CANCEL))
-                self._journal.residence.activate()
+                self._journal.eviction.activate()
         if any(branch.hosted for branch in self._scheduler.branches.values()):
-            self._gate.let_cancel_spread()
+            self._barrier.let_cancel_spread()
         assert self._scheduler.root is not None
         self._scheduler.cancel_branch(self._scheduler.root)
         return True
@@ -157,10 +157,10 @@ class Cancellation:
     async def wait_for_stop(self, branch: Branch) -> NoReturn:
         """Suspend a branch whose step was told to stop, until the timeout or the cancel reaches its code."""
         is_awaited_in_replay = self._journal.history.markers.has(branch.position, FinishingStep())
-        is_held_back = self._gate.is_cancel_held_back
+        is_held_back = self._barrier.is_cancel_held_back
         if branch.is_stopped and is_held_back and not is_awaited_in_replay:
             raise BranchStopped  # as in a replay, where the step does not begin again
-        await self._scheduler.wait_on(branch, StopWait(), is_busy=not (is_held_back or self._gate.is_halted))
+        await self._scheduler.wait_on(branch, StopWait(), is_busy=not (is_held_back or self._barrier.is_halted))
         raise AssertionError("only an exception ends this wait")
 
     def lets_others_clean_up(self) -> bool:
@@ -170,7 +170,7 @@ class Cancellation:
         """
         if not self.is_delivered or self._journal.history.cancel.format < STOPPED_WORK:
             return False
-        self._journal.out.require_format(STOPPED_WORK)
+        self._journal.write_buffer.require_format(STOPPED_WORK)
         return True
 
     def note_error(self, error: BaseException) -> bool:
@@ -271,7 +271,7 @@ class Cancellation:
         if straggler.keeps_slot or (straggler.waits and self.is_cleaning_up and not self.stragglers):
             self._record_wait()
         for wait in straggler.waits:
-            self._journal.residence.activate()
+            self._journal.eviction.activate()
             self._scheduler.resolve(wait)
         self._scheduler.pump()
 
@@ -309,7 +309,7 @@ class Cancellation:
         try:
             with self._scheduler.waiting_for_limit(branch):
                 yield
-            has_turn = not self._gate.is_blocked(branch)
+            has_turn = not self._barrier.is_blocked(branch)
         finally:
             if self.is_cleaning_up and (has_turn or self.clock.is_stopped) and not self._claim.is_over:
                 self._record_wait()
@@ -318,10 +318,10 @@ class Cancellation:
         """Let an attempt rest in which nothing executes. Its cleanup has all the time that it waits for a limit."""
         queued_branches = self._scheduler.queued_for_limits
         if queued_branches and self.is_cleaning_up:
-            is_cleanup_queued = not all(map(self._gate.is_blocked, queued_branches))
+            is_cleanup_queued = not all(map(self._barrier.is_blocked, queued_branches))
             if is_cleanup_queued and not self.clock.is_stopped:
                 self.clock.stop()
-        self._journal.residence.rest()
+        self._journal.eviction.rest()
 
     def predecessor_of(self, branch: Branch) -> Straggler | None:
         """Return a straggler that the next operation of a branch has to wait for."""
@@ -334,12 +334,12 @@ class Cancellation:
         found = (one for one in stragglers if one.position.startswith(scope) and not is_beside(position, one.position))
         return next((one for one in found if one.is_thread or one.position != position), None)
 
-    async def wait_for(self, branch: Branch, straggler: Straggler, agenda: Agenda) -> None:
+    async def wait_for(self, branch: Branch, straggler: Straggler, outcome_queue: OutcomeQueue) -> None:
         """Suspend a branch until a straggler has ended, or its time is up."""
         wait, until = Wait(), straggler.until
         straggler.waits.append(wait)
         if until is not None:
-            agenda.add_timer(until, self._claim.state.paused_us, self._claim.seen + 1, branch, wait)
+            outcome_queue.add_timer(until, self._claim.state.paused_us, self._claim.seen + 1, branch, wait)
             if self.is_cleaning_up and until > self._awaited_until:
                 self._awaited_until = max(one.until or 0 for one in self.stragglers)
                 self._record_wait()
@@ -349,20 +349,20 @@ class Cancellation:
         else:
             self._give_up(straggler)
 
-    async def wait_before_end(self, root: Branch, agenda: Agenda) -> None:
+    async def wait_before_end(self, root: Branch, outcome_queue: OutcomeQueue) -> None:
         """Wait for the stragglers whose successor is in another run: the next in line, or the parent's cleanup."""
         is_awaited = self.is_cleaning_up and (self._claim.state.parent is not None or self.has_concurrency_limit())
         while straggler := next((one for one in self.stragglers if one.keeps_slot or is_awaited), None):
             try:
-                await self.wait_for(root, straggler, agenda)
+                await self.wait_for(root, straggler, outcome_queue)
             except asyncio.CancelledError:
                 if self._claim.is_over or not self.is_delivered:
                     raise
 
     async def outlast_threads(self) -> None:
         """Before a run under a concurrency limit times out, start nothing more, and wait for its threads."""
-        self._journal.out.require_format(STABLE_REPLAY)
-        self._journal.out.send(c.PassTimeout(self._claim.epoch))
+        self._journal.write_buffer.require_format(STABLE_REPLAY)
+        self._journal.write_buffer.send(c.PassTimeout(self._claim.epoch))
         known = {one.position for one in self.stragglers}
         for ended, (name, position) in self.threads.items():
             if position not in known:

@@ -30,10 +30,10 @@ class CleanupClock:
         shield_ends_at: when the cancel is raised in shielded code; None unless `is_timing_shield`.
     """
 
-    def __init__(self, scheduler: Scheduler, out: WriteBuffer) -> None:
-        self._scheduler, self._out, self._claim = scheduler, out, out.claim
-        self.period_us = parse_policy(out.claim.state.policy).graceful_timeout_ms * US_PER_MS
-        self._delays_left_us = _allowed_delays_us(out.claim.state)
+    def __init__(self, scheduler: Scheduler, write_buffer: WriteBuffer) -> None:
+        self._scheduler, self._write_buffer, self._claim = scheduler, write_buffer, write_buffer.claim
+        self.period_us = parse_policy(write_buffer.claim.state.policy).graceful_timeout_ms * US_PER_MS
+        self._delays_left_us = _allowed_delays_us(write_buffer.claim.state)
         self._delayed_until = 0
         self._restarted_at = 0
         self.shield_ends_at: int | None = None
@@ -48,7 +48,7 @@ class CleanupClock:
     def is_timing_shield(self) -> bool:
         """Whether the period of shielded code has begun and not ended.
 
-        Unlike `Gate.is_cancel_held_back`, this ends with the workflow's code, so that no alarm outlasts the attempt.
+        Unlike `StartBarrier.is_cancel_held_back`, this ends with the workflow's code, so that no alarm outlasts the attempt.
         """
         return self.shield_ends_at is not None
 
@@ -82,7 +82,7 @@ class CleanupClock:
             until = max(until, self._claim.owner.clock.now()) + period_us
             self._end_shield_at(until)
         self._restarted_at = max(until, self._claim.owner.clock.now()) + (0 if abandoned_step is None else NEVER_US)
-        self._out.send(c.AwaitStopped(self._claim.epoch, abandoned_step, until))
+        self._write_buffer.send(c.AwaitStopped(self._claim.epoch, abandoned_step, until))
 
     def exclude_retry_delay(self, until: int) -> None:
         """Extend the current period by a step's retry delay. Delays that overlap are added once."""
@@ -94,7 +94,7 @@ class CleanupClock:
         self._delayed_until = since + delay_us
         if self.shield_ends_at is not None:
             self._end_shield_at(self.shield_ends_at + delay_us)
-        self._out.send(c.ExtendCleanup(self._claim.epoch, delay_us))
+        self._write_buffer.send(c.ExtendCleanup(self._claim.epoch, delay_us))
 
     def end_of_wait_for(self, child: RunState, since: int) -> int:
         """Return until when to wait for a cancelled child run, whose retry delays do not count here either."""

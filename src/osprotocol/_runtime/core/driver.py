@@ -19,7 +19,7 @@ from osprotocol._runtime.core.cancellation import Cancellation
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.diagnostics import Diagnostics
 from osprotocol._runtime.core.phases import PARKED
-from osprotocol._runtime.core.residence import Residence
+from osprotocol._runtime.core.residence import Eviction
 from osprotocol._runtime.signals import Unwind
 
 abandoned: set[Any] = set()
@@ -48,10 +48,10 @@ class Stall:
 
 @types.coroutine
 def drive(
-    code: Any, branch: Branch, stall: Stall, residence: Residence, cancellation: Cancellation, diagnostics: Diagnostics
+    code: Any, branch: Branch, stall: Stall, eviction: Eviction, cancellation: Cancellation, diagnostics: Diagnostics
 ) -> Generator[Any, Any, Any]:
     """Run a coroutine to its end, and report each suspension."""
-    scheduler, claim = residence.scheduler, residence.scheduler.claim
+    scheduler, claim = eviction.scheduler, eviction.scheduler.claim
     error: BaseException | None = None
     while True:
         stall.branch, stall.since = branch, monotonic_s()
@@ -82,7 +82,7 @@ def drive(
             error = thrown
         is_cancelled = isinstance(awaited, Wait) and awaited.cancelled()  # by `asyncio.timeout` or its like
         if is_cancelled and claim.phase in PARKED:
-            residence.leave(None)  # a parked attempt is only a warm copy, whose code must not continue
+            eviction.leave(None)  # a parked attempt is only a warm copy, whose code must not continue
             error = Unwind()
         elif is_cancelled:
             error = diagnostics.on_foreign_await(code, awaited) or error

@@ -1,4 +1,4 @@
-"""`Gate`: may this branch start something new? The reasons to hold an attempt are one set.
+"""`StartBarrier`: may this branch start something new? The reasons to hold an attempt are one set.
 
 The gate also knows whether the run's cancel has yet to reach the code. `Cancellation` takes it through these stages,
 and every other part asks the gate:
@@ -45,7 +45,7 @@ class CancelShield(Protocol):
         """Return whether some cleanup can get further in the time that is left."""
 
 
-class Gate:
+class StartBarrier:
     """Keeps branches from starting anything while the attempt is held, or replays.
 
     Attributes:

@@ -53,7 +53,7 @@ def _judge_stop(attempt: Attempt, branch: Branch) -> tuple[bool, bool]:
     spelled = _read_blocks(branch, by_spelling=True)
     if resolved == spelled or attempt.claim.is_over or _is_spelled_in_journal(attempt, branch.position):
         return spelled
-    attempt.out.require_format(FINISHED_WORK)
+    attempt.write_buffer.require_format(FINISHED_WORK)
     attempt.journal.mark(branch.position, ResolvedClauses())  # the records that a retry inherits have no format
     return resolved
 
@@ -83,7 +83,7 @@ def _end_wait(attempt: Attempt, branch: Branch) -> None:
     elif wait is not None and position in attempt.cancellation.draining:
         if branch.has_lost:
             attempt.cancellation.draining[position].withdraw()
-            attempt.agenda.withdraw(branch, wait)
+            attempt.outcome_queue.withdraw(branch, wait)
     elif wait is not None and not (wait.is_queued or attempt.journal.has_outcome(position)):
         attempt.scheduler.throw(wait, BranchStopped())
 
@@ -129,7 +129,7 @@ def _may_begin(attempt: Attempt, branch: Branch) -> bool:
     # Releases up to 0.4.0 also began the remaining steps of the `try` block.
     has_begun = after(branch.position) in attempt.history.recorded
     if not has_begun:
-        attempt.out.require_format(STOPPED_WORK)
+        attempt.write_buffer.require_format(STOPPED_WORK)
     return has_begun
 
 

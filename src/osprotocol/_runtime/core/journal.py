@@ -15,9 +15,9 @@ from osprotocol._lifecycle.state import Event
 from osprotocol._lifecycle.step_limits import STEP_WOKEN
 from osprotocol._runtime.core.attention import open_attention_request
 from osprotocol._runtime.core.branches import Branch, Wait
-from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.gate import StartBarrier
 from osprotocol._runtime.core.pacing import SLICE_S
-from osprotocol._runtime.core.residence import Residence
+from osprotocol._runtime.core.residence import Eviction
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.reader import JournalReader
@@ -47,16 +47,18 @@ class Journal:
     _slice_ends_s: float | None = None
     _on_step_woken: Callable[[Event], None] | None = None
 
-    def __init__(self, cursor: ReplayCursor, gate: Gate, out: WriteBuffer, residence: Residence) -> None:
+    def __init__(
+        self, cursor: ReplayCursor, barrier: StartBarrier, write_buffer: WriteBuffer, eviction: Eviction
+    ) -> None:
         self.cursor, self.history = cursor, cursor.history
-        self.out, self.residence = out, residence
-        self.claim, self._scheduler, self._gate = out.claim, gate.scheduler, gate
+        self.write_buffer, self.eviction = write_buffer, eviction
+        self.claim, self._scheduler, self._barrier = write_buffer.claim, barrier.scheduler, barrier
 
     # ------------------------------------------------------------------ reading
 
     def new_reader(self) -> JournalReader:
         """Return a reader for `load`."""
-        return JournalReader(self.history, self.claim.workflow._edition_by_former)
+        return JournalReader(self.history, self.claim.workflow._source_version_by_former)
 
     def load(self, reader: JournalReader, events: list[Event]) -> None:
         """Add stored events to the history, before the code starts. All pages need the same reader."""
@@ -118,7 +120,11 @@ class Journal:
 
     def is_new(self, branch: Branch | None) -> bool:
         """Return whether a branch's current code runs for the first time, so that its output is no repetition."""
-        if not self.cursor.is_over or (self.history.was_idle and not self._has_recorded) or "check" in self._gate.holds:
+        if (
+            not self.cursor.is_over
+            or (self.history.was_idle and not self._has_recorded)
+            or "check" in self._barrier.holds
+        ):
             return False
         # A branch whose next operation is recorded has run this code before.
         return branch is None or f"{branch.prefix}{branch.count + 1}" not in self.history.recorded
@@ -126,7 +132,7 @@ class Journal:
     def replayed(self, branch: Branch, position: str) -> bool:
         """Deliver a recorded outcome at once if it is next, no other branch can run, and the time slice allows."""
         cursor, scheduler = self.cursor, self._scheduler
-        if scheduler.runnable != 1 or scheduler.deliveries or "spreading" in self._gate.holds:
+        if scheduler.runnable != 1 or scheduler.deliveries or "spreading" in self._barrier.holds:
             return False
         if cursor.next_position != position or cursor.awaits_hosts:
             return False
@@ -155,12 +161,12 @@ class Journal:
         if self.claim.state.event >= limits.EVENTS_PER_RUN * 4 // 5:
             self._check_length()
         self._has_recorded = True
-        return self.out.append(entry, critical, is_seen)
+        return self.write_buffer.append(entry, critical, is_seen)
 
     async def conclude(self, branch: Branch, entry: c.Entry) -> None:
         """Record the outcome of an operation, and return when it is the next to be delivered."""
-        scheduler, gate = self._scheduler, self._gate
-        is_next = scheduler.runnable == 1 and not scheduler.deliveries and (not gate.holds or gate.lets_finish)
+        scheduler, barrier = self._scheduler, self._barrier
+        is_next = scheduler.runnable == 1 and not scheduler.deliveries and (not barrier.holds or barrier.lets_finish)
         number, self.has_new_outcome = self.record(entry, is_seen=is_next), True
         if self.history.crashes:
             self.history.note_outcome(entry.position)
@@ -169,7 +175,7 @@ class Journal:
             assert entry.position is not None
             with branch.failing(entry.type == "step.failed"):
                 await scheduler.outcome(branch, entry.position, wait)
-            self.out.mark_seen(number)
+            self.write_buffer.mark_seen(number)
 
     def deliver(self, wait: Wait, value: Any, entry: c.Entry | None = None) -> None:
         """Record an external outcome, and queue it. Effects wait for the record only if its order could vary."""
@@ -189,16 +195,16 @@ class Journal:
         if markers.has(position, marker) and markers.value_of(position, marker) == value:
             return
         self.history.note_patch(position, marker.name, value)
-        self.out.require_format(STABLE_REPLAY)
+        self.write_buffer.require_format(STABLE_REPLAY)
         self.record(c.Entry(PATCH, position, marker.name, value=value), critical=critical)
 
     def after_replay(self, key: object, write: Callable[[], None]) -> None:
         """Make a write that has no position in the code, so that replayed code cannot know whether it is new."""
-        self.out.defer(key, write)
+        self.write_buffer.defer(key, write)
         if self.has_new_outcome or not (self.history.recorded or self.history.counts["run.claimed"] > 1):
-            self.out.write_deferred()
+            self.write_buffer.write_deferred()
         elif self.cursor.is_over:
-            self._scheduler.loop.call_soon(self.out.write_deferred)
+            self._scheduler.loop.call_soon(self.write_buffer.write_deferred)
 
     def _check_length(self) -> None:
         claim, most = self.claim, limits.EVENTS_PER_RUN
@@ -210,10 +216,10 @@ class Journal:
             raise Unwind
         if length >= most * 4 // 5 and not (self._is_limit_noted or self.history.counts[NEAR_LIMIT]):
             self._is_limit_noted = True
-            self.out.send(c.Note(NEAR_LIMIT, encode({"events": length, "limit": most})))
+            self.write_buffer.send(c.Note(NEAR_LIMIT, encode({"events": length, "limit": most})))
             advice = f"move part of its work to child runs, or call {advice}"
             claim.log("warning", f"this run has {length} events and stops at EVENTS_PER_RUN = {most}; {advice}")
 
     def _attend(self, prompt: str, payload: dict[str, Any]) -> None:
-        self.out.transact(partial(open_attention_request, self.claim, prompt, encode(payload)))
-        self.residence.leave(None)
+        self.write_buffer.transact(partial(open_attention_request, self.claim, prompt, encode(payload)))
+        self.eviction.leave(None)

@@ -29,9 +29,9 @@ class Progress(NamedTuple):
 class MapProgress:
     """Counts the items of all concurrent maps of an attempt, and reports them a few times a second."""
 
-    def __init__(self, out: WriteBuffer, cursor: ReplayCursor) -> None:
-        self._out, self._claim, self._cursor = out, out.claim, cursor
-        self._clock = out.claim.owner.clock
+    def __init__(self, write_buffer: WriteBuffer, cursor: ReplayCursor) -> None:
+        self._write_buffer, self._claim, self._cursor = write_buffer, write_buffer.claim, cursor
+        self._clock = write_buffer.claim.owner.clock
         self._maps = self._total = self._done = 0
         self._began_at = 0
         self._timer: Timer | None = None
@@ -50,7 +50,7 @@ class MapProgress:
         """Store the progress of the run."""
         if not self._claim.is_over:
             text = None if message is None else str(message)[: limits.TEXT_CHARACTERS]
-            self._out.send(c.SetProgress(self._claim.epoch, int(current), int(total), text))
+            self._write_buffer.send(c.SetProgress(self._claim.epoch, int(current), int(total), text))
 
     def begin(self, items: int) -> None:
         """Add a map with this many items."""

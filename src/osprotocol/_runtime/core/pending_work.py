@@ -25,12 +25,12 @@ from __future__ import annotations
 from typing import Protocol
 
 from osprotocol._lifecycle.holds import is_overdue
-from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.gate import StartBarrier
 from osprotocol._runtime.replay.cursor import ReplayCursor
 
 
 class Upcoming(Protocol):
-    """The timers and outcomes that will move a waiting run: its `Agenda`."""
+    """The timers and outcomes that will move a waiting run: its `OutcomeQueue`."""
 
     @property
     def wake_at(self) -> int | None: ...
@@ -48,9 +48,9 @@ class PendingWork:
 
     upcoming: Upcoming | None = None
 
-    def __init__(self, gate: Gate, cursor: ReplayCursor) -> None:
-        self._scheduler = gate.scheduler
-        self._gate = gate
+    def __init__(self, barrier: StartBarrier, cursor: ReplayCursor) -> None:
+        self._scheduler = barrier.scheduler
+        self._barrier = barrier
         self._cursor = cursor
 
     def watch(self, upcoming: Upcoming | None) -> None:
@@ -65,7 +65,7 @@ class PendingWork:
 
         The tasks of a `ctx.host` are not branches. While a cancel spreads among them, they count as running.
         """
-        return bool(self._scheduler.runnable) or "spreading" in self._gate.holds
+        return bool(self._scheduler.runnable) or "spreading" in self._barrier.holds
 
     @property
     def has_work_in_flight(self) -> bool:
@@ -102,7 +102,7 @@ class PendingWork:
     @property
     def has_ready_work(self) -> bool:
         """Whether suspended code can continue as soon as nothing holds the attempt."""
-        if self._gate.waiting or self._scheduler.deliveries:
+        if self._barrier.waiting or self._scheduler.deliveries:
             return True
         return self.upcoming is not None and self.upcoming.has_arrived
 
@@ -118,7 +118,7 @@ class PendingWork:
 
     def _has_to_end(self) -> bool:
         """Return whether the attempt is out of time, and waits for no rollback. No timer would wake it again."""
-        if not (self._gate.is_halted or is_overdue(self._scheduler.claim.state)):
+        if not (self._barrier.is_halted or is_overdue(self._scheduler.claim.state)):
             return False
         return not any(branch.rolls_back for branch in self._scheduler.branches.values())
 
@@ -132,7 +132,7 @@ class PendingWork:
         a paused run, which are in the journal, and are not delivered before the pause ends.
         """
         scheduler = self._scheduler
-        return not (scheduler.runnable or scheduler.busy or (scheduler.deliveries and not self._gate.is_paused))
+        return not (scheduler.runnable or scheduler.busy or (scheduler.deliveries and not self._barrier.is_paused))
 
     @property
     def may_resume_by_itself(self) -> bool:

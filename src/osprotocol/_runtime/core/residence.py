@@ -1,4 +1,4 @@
-"""`Residence`: whether an attempt stays in memory. It lingers, parks, stays warm, leaves or is fenced."""
+"""`Eviction`: whether an attempt stays in memory. It lingers, parks, stays warm, leaves or is fenced."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from osprotocol._introspection.cleanup import waits_with_timer
 from osprotocol._introspection.foreign_awaits import await_location
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.transition import timeout_at
-from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.gate import StartBarrier
 from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.pending_work import PendingWork
 from osprotocol._runtime.core.phases import Phase, Trigger
@@ -21,7 +21,7 @@ from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._store.transaction import Operation
 
 
-class Residence:
+class Eviction:
     """Takes an attempt through its phases, and tells the store and the worker.
 
     Attributes:
@@ -34,14 +34,22 @@ class Residence:
     _pins = 0
     _linger: asyncio.TimerHandle | None = None
 
-    def __init__(self, gate: Gate, out: WriteBuffer, cursor: ReplayCursor, pending_work: PendingWork) -> None:
-        self._claim, self.scheduler, self._gate, self._out, self._cursor = out.claim, gate.scheduler, gate, out, cursor
+    def __init__(
+        self, barrier: StartBarrier, write_buffer: WriteBuffer, cursor: ReplayCursor, pending_work: PendingWork
+    ) -> None:
+        self._claim, self.scheduler, self._barrier, self._write_buffer, self._cursor = (
+            write_buffer.claim,
+            barrier.scheduler,
+            barrier,
+            write_buffer,
+            cursor,
+        )
         self.pending_work = pending_work
-        out.claim.on_lost(self.fence)
+        write_buffer.claim.on_lost(self.fence)
 
     def track_progress(self) -> MapProgress:
         """Return the progress of the run."""
-        self.progress = self.progress or MapProgress(self._out, self._cursor)
+        self.progress = self.progress or MapProgress(self._write_buffer, self._cursor)
         return self.progress
 
     def set_judging(self, subject: Literal["cancel", "timeout"], is_judging: bool) -> None:
@@ -57,22 +65,22 @@ class Residence:
 
     def rest(self) -> None:
         """Linger or park: nothing runs or can be delivered, so the run waits for a person, a timer or another run."""
-        claim, gate = self._claim, self._gate
+        claim, barrier = self._claim, self._barrier
         wake_at = self.pending_work.wake_at
         has_ready_work = self.pending_work.has_ready_work
         state, owner = claim.state, claim.owner
         due = min((at for at in (wake_at, timeout_at(state)) if at is not None), default=None)
         is_due = due is not None and due <= owner.clock.now()
-        if (not gate.is_paused and (has_ready_work or is_due)) or gate.holds == {"timeout"}:
+        if (not barrier.is_paused and (has_ready_work or is_due)) or barrier.holds == {"timeout"}:
             return  # the outcome or the timeout is handled as soon as the loop gets to it
         may_linger = owner.linger_s > 0 and state.children_paused_at is None  # parking stops the clock of a timeout
-        if gate.holds & {"shutdown", "queue"}:
+        if barrier.holds & {"shutdown", "queue"}:
             self.park_now()
         elif may_linger or self._keeps_cleanup():
             is_asking = self.scheduler.awaited_requests or state.open_requests or state.children_waiting
             if claim.phase is Phase.EXECUTING and (is_asking or state.pause_at is not None):
                 claim.move("yield")
-                self._out.send(c.Yield(claim.epoch, claim.seen, wake_at, runnable=has_ready_work))
+                self._write_buffer.send(c.Yield(claim.epoch, claim.seen, wake_at, runnable=has_ready_work))
             if self._linger is None:  # a copy of the context variables would keep the attempt alive
                 self._linger = owner.loop.call_later(owner.linger_s, self.park, context=Context())
                 owner.on_attempt_idle(claim)
@@ -95,7 +103,7 @@ class Residence:
             return True
         if self._claim.state.cancel != "cancelling":
             return False
-        if self.scheduler.queued_for_limits or self._gate.is_cancel_held_back:
+        if self.scheduler.queued_for_limits or self._barrier.is_cancel_held_back:
             return True
         return self.pending_work.wake_at is not None
 
@@ -108,7 +116,7 @@ class Residence:
         if claim.phase is Phase.AWAITING:
             claim.move("activate")
             if not is_stored:
-                self._out.send(c.Activate(claim.epoch, claim.seen))
+                self._write_buffer.send(c.Activate(claim.epoch, claim.seen))
 
     def _stop_lingering(self) -> None:
         if self._linger is not None:
@@ -126,7 +134,7 @@ class Residence:
         if claim.is_over or claim.phase is Phase.WARM or not self.pending_work.is_idle or not self._cursor.is_over:
             return
         self._warn_of_timers()
-        is_unsettled = "shutdown" in self._gate.holds or self.pending_work.may_resume_by_itself
+        is_unsettled = "shutdown" in self._barrier.holds or self.pending_work.may_resume_by_itself
         if is_unsettled or self.is_ending or not claim.owner.keep_warm(claim):
             self.park_now()
             return
@@ -159,7 +167,7 @@ class Residence:
             release=True,
             runnable=can_continue,
             is_caught_up=pending_work.has_seen_outcomes,
-            retrying=self._out.retrying,
+            retrying=self._write_buffer.retrying,
         )
 
     def leave(self, command: c.Command | None, done: Callable[[Operation], None] | None = None) -> None:
@@ -179,7 +187,7 @@ class Residence:
         if trigger == "leave":
             if scheduler.busy:
                 claim.owner.store_last_checkpoints(claim)
-            self._out.withdraw_starts(scheduler.branches.values())
+            self._write_buffer.withdraw_starts(scheduler.branches.values())
         if command is not None:
             self._send_last(command, done)
         claim.move(trigger)
@@ -189,7 +197,7 @@ class Residence:
     def _send_last(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
         if self.progress is not None:
             self.progress.flush()
-        self._out.send(command, done)
+        self._write_buffer.send(command, done)
 
     def _stop_timers(self) -> None:
         self._stop_lingering()

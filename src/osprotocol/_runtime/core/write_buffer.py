@@ -18,7 +18,7 @@ from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.events import COMPLETIONS, LATE, POSTPONED
 from osprotocol._store.transaction import Operation, Transaction
-from osprotocol._values.annex import has_annex
+from osprotocol._values.annex import has_metadata
 from osprotocol._values.large import LARGE_BYTES, Large, placeholder_for
 from osprotocol.errors import FencedError, StoreError
 
@@ -119,7 +119,7 @@ class WriteBuffer:
 
     def require_format_of(self, data: str | bytes) -> None:
         """As `require_format`, before writing a value."""
-        if has_annex(data):
+        if has_metadata(data):
             self.require_format(format_of(data))
 
     def set_retrying(self, position: str | None, failed: c.FailedTry | None) -> None:
@@ -179,7 +179,7 @@ class WriteBuffer:
         """Send the last command. The records of this round are applied with it, as one change."""
         if (parent := self.claim.state.parent) is not None and type(command) is c.Complete:
             result = command.result.data if type(command.result) is Large else command.result
-            if has_annex(result) and (format := format_of(result)) > FIRST_FORMAT:  # the parent's worker reads it
+            if has_metadata(result) and (format := format_of(result)) > FIRST_FORMAT:  # the parent's worker reads it
                 self.transact(lambda one: one.state_if_any(parent) and one.apply(parent, c.RequireFormat(None, format)))
         ending, recorded = Write(self, command, done), self._recorded
         if recorded is not None and self._round == self._writer.round and self._critical:

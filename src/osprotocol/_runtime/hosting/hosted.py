@@ -140,8 +140,8 @@ class Hosted:
                 outcome.cancel()
             self._mark_idle()
             self._disarm()
-            if self.attempt.caller.draws is not None:
-                self.attempt.caller.draws.join(self._position)
+            if self.attempt.caller.generated_values is not None:
+                self.attempt.caller.generated_values.join(self._position)
         if self._stop is not None or isinstance(signal, BranchStopped):
             raise BranchStopped from (None if task.cancelled() else task.exception())
         if signal is not None and not self._has_seen_cancel:  # the code had ended, so its caller gets the cancel
@@ -203,7 +203,7 @@ class Hosted:
             return
         self._has_skipped_cleanup = True
         with suppress(EngineClosedError):  # the task may have outlived the client too
-            self.attempt.out.transact(write)
+            self.attempt.write_buffer.transact(write)
 
     def _withdraw_all(self) -> None:
         if any(is_in_cleanup(application_frames(task)) for task in self._callers if task is not None):
@@ -234,18 +234,18 @@ class Hosted:
             assert self._task is not None
             self._has_seen_cancel |= self._task.cancel(reason)
             self.note_activity()
-            self.attempt.gate.let_cancel_spread()
+            self.attempt.barrier.let_cancel_spread()
 
         if self.attempt.cancellation.is_delivered and self.attempt.history.cancel.at is None:
             cancel()  # its steps may be running
         else:
-            self.attempt.gate.let_cancel_spread(cancel)
+            self.attempt.barrier.let_cancel_spread(cancel)
 
     def catches_up(self) -> bool:
         """Return whether the code's tasks may not have reached their operations yet, and hold the attempt if so."""
         is_behind, self._is_behind = self._is_behind, False
         if is_behind:
-            self.attempt.gate.let_cancel_spread()
+            self.attempt.barrier.let_cancel_spread()
         return is_behind
 
     async def _leave(self, task: asyncio.Task[Any]) -> None:
@@ -283,7 +283,7 @@ class Hosted:
             if self._exposed and subject_of_next.get() is None and not isinstance(running.get(), RunningStep):
                 await self.wait_for_exposed()  # the caller is not the framework, but the code that reads its stream
             self._check_caller(call)
-            prefix, twin = self.numbering.prefix_of(call[0], arguments)
+            prefix, identical_call = self.numbering.prefix_of(call[0], arguments)
             prefix = self._swaps.prefix_for(prefix)
         except BaseException:
             discard(arguments)
@@ -294,7 +294,7 @@ class Hosted:
         branch = attempt.spawn(self._execute_operation(call, body, arguments, outcome), prefix, self._branch, group)
         caller = self.numbering.caller
         carried = tuple(caller.unstored)
-        branch.add_twins(carried if twin is None else (*carried, twin))
+        branch.add_identical_calls(carried if identical_call is None else (*carried, identical_call))
         self._open[branch] = group
         attempt.cursor.claim(f"{prefix}1")
         self._callers.add(task := asyncio.current_task())

@@ -22,7 +22,7 @@ from osprotocol._foundation.tasks import is_eager
 from osprotocol._runtime.calls.describe import Scope
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.core.branches import hosted_code
-from osprotocol._runtime.stored.fingerprints import Twin
+from osprotocol._runtime.stored.fingerprints import IdenticalCall
 from osprotocol._runtime.subjects import short_digest, subject_of
 from osprotocol._runtime.watchers import on_library_task
 from osprotocol._values.identity.content import Content
@@ -57,7 +57,7 @@ class Lineage:
         self.scope, self.born = scope, born
         self.task = self.kin = self.birth = ""
         self.count_by_call: dict[str, int] = {}
-        self.unstored: deque[Callable[[], Twin]] = deque(maxlen=_UNSTORED)
+        self.unstored: deque[Callable[[], IdenticalCall]] = deque(maxlen=_UNSTORED)
         self._children: Counter[str] = Counter()
         self._count = 0
 

@@ -13,14 +13,14 @@ from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.positions import HOSTED, after, host_of
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import Arguments
-from osprotocol._runtime.compat.old_journals import counts_draws
+from osprotocol._runtime.compat.old_journals import counts_generated_values
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.hosting.lineage import Lineage, lineage
 from osprotocol._runtime.hosting.stored import Stored
-from osprotocol._runtime.hosting.twins import MixedUpError, Twins
+from osprotocol._runtime.hosting.twins import IdenticalCalls, MixedUpError
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.stored.fingerprints import Twin
+from osprotocol._runtime.stored.fingerprints import IdenticalCall
 from osprotocol._runtime.stored.markers import AdapterPath
 from osprotocol._runtime.subjects import Subject, short_digest, subject_of
 from osprotocol.workflow import Workflow, step_definition
@@ -50,7 +50,7 @@ class Numbering:
 
     def __init__(self, attempt: Attempt, position: str) -> None:
         self._attempt, self.position = attempt, position
-        self._twins: dict[str, Twins] = {}
+        self._identical_calls: dict[str, IdenticalCalls] = {}
         self.stored = attempt.local(Stored).read(attempt.history)
         self.root = Lineage(attempt.caller.scope, set())
 
@@ -59,33 +59,33 @@ class Numbering:
         """The lineage of the current task."""
         return lineage.get() or self.root
 
-    def prefix_of(self, name: str, arguments: Any) -> tuple[str, Callable[[], Twin] | None]:
+    def prefix_of(self, name: str, arguments: Any) -> tuple[str, Callable[[], IdenticalCall] | None]:
         """Return an operation's position prefix and twin. A `ctx.host` without a key has its data as subject."""
         subject = subject_of_next.get()
         if subject is None and name == "ctx.host" and arguments[1] is None:
             subject = subject_of(self.root.arguments_of(arguments[0]))
-        prefix, twin = self._prefix(name, arguments, subject or Subject())
-        if twin and subject and name == "ctx.host":
-            self._keep_job(twin)
-        return prefix, twin
+        prefix, identical_call = self._prefix(name, arguments, subject or Subject())
+        if identical_call and subject and name == "ctx.host":
+            self._keep_job(identical_call)
+        return prefix, identical_call
 
-    def _keep_job(self, twin: Callable[[], Twin]) -> None:
+    def _keep_job(self, identical_call: Callable[[], IdenticalCall]) -> None:
         if self.root.born and not self.was_passed:  # other tasks may overtake it after a crash
-            self.stored.keep_job(self._attempt, self.position, twin())
+            self.stored.keep_job(self._attempt, self.position, identical_call())
 
     def prefix_of_value(self, name: str, arguments: Any) -> str:
         """Return the prefix of an operation that returns immediately. Its task's next step stores its twin."""
-        prefix, twin = self._prefix(name, arguments, Subject())
-        if twin and name not in _TRACELESS:
-            self.caller.unstored.append(twin)
+        prefix, identical_call = self._prefix(name, arguments, Subject())
+        if identical_call and name not in _TRACELESS:
+            self.caller.unstored.append(identical_call)
         return prefix
 
     def label(self, kind: str, subject: Subject, proposed: str) -> str:
         """Return the label that something had in earlier passes, such as the id of an agent's run, or `proposed`."""
-        label, twin = self._claim(f"label {kind}", subject, proposed)
-        if twin:
-            self.caller.unstored.append(twin)
-            self._keep_job(twin)
+        label, identical_call = self._claim(f"label {kind}", subject, proposed)
+        if identical_call:
+            self.caller.unstored.append(identical_call)
+            self._keep_job(identical_call)
         return label
 
     def knows(self, name: str, arguments: Any, content: Any = None) -> bool:
@@ -100,8 +100,8 @@ class Numbering:
     def takes_new_path(self, path: AdapterPath, *, is_recorded: bool) -> bool:
         """Return False where a release up to 0.2.0 may have got before. The answer is the same in every pass."""
         attempt, history = self._attempt, self._attempt.history
-        if counts_draws(history, attempt.claim.state):  # no such release has executed the run
-            attempt.out.require_format(STABLE_REPLAY)
+        if counts_generated_values(history, attempt.claim.state):  # no such release has executed the run
+            attempt.write_buffer.require_format(STABLE_REPLAY)
             return True
         last = attempt.cursor.last_delivered
         if not is_recorded and (attempt.journal.has_new_outcome or (last is not None and last.format >= STABLE_REPLAY)):
@@ -136,7 +136,7 @@ class Numbering:
             return None
         identity, subject = self._arguments(name, arguments), subject_of(content)
         for call in dict.fromkeys(f"{name} {digest}" for digest in (identity.digest, identity.old_digests[0])):
-            label = self._twins_of(call).peek(caller, caller.count_by_call.get(call, 0) + 1, subject)
+            label = self._identical_calls_of(call).peek(caller, caller.count_by_call.get(call, 0) + 1, subject)
             if self.stored.knows_branch(prefix := self._numbered(call, label)):
                 return prefix
         return None
@@ -144,9 +144,9 @@ class Numbering:
     def _arguments(self, name: str, arguments: Any) -> Arguments:
         """Return what identifies an operation: as release 0.2.0 read it, if that has numbered such operations here."""
         found, history = Arguments(_identifying(name, arguments), {}), self._attempt.history
-        if found.is_restated and history.has_operations:
+        if found.has_legacy_digest and history.has_operations:
             call = f"{name} {found.released.digest}"
-            if self._kind_of(call) in history.twins or self.stored.knows_branch(self._numbered(call, "1")):
+            if self._kind_of(call) in history.identical_calls or self.stored.knows_branch(self._numbered(call, "1")):
                 return found.released
         return found
 
@@ -171,25 +171,27 @@ class Numbering:
         is_old = self.stored.old_hosts.get(host_of(self.position) or self.position)
         return self.was_passed if is_old is None else is_old
 
-    def _prefix(self, name: str, arguments: Any, subject: Subject) -> tuple[str, Callable[[], Twin] | None]:
+    def _prefix(self, name: str, arguments: Any, subject: Subject) -> tuple[str, Callable[[], IdenticalCall] | None]:
         identity, history = self._arguments(name, arguments), self._attempt.history
         call = f"{name} {identity.digest}"
-        label, twin = self._claim(call, subject)
+        label, identical_call = self._claim(call, subject)
         prefix = self._numbered(call, label)
-        if identity.is_restated and name not in _TRACELESS and not self.stored.knows_branch(prefix):
-            self._attempt.out.require_format(STABLE_REPLAY)
+        if identity.has_legacy_digest and name not in _TRACELESS and not self.stored.knows_branch(prefix):
+            self._attempt.write_buffer.require_format(STABLE_REPLAY)
         is_settled = not history.has_operations or self.stored.knows_branch(prefix)
         if not is_settled and identity.old_digests[0] != identity.digest:  # 62416b8 may have assigned it another number
             call = f"{name} {identity.old_digests[0]}"
             old = self._numbered(call, self._claim(call, Subject())[0])
-            return (old, None) if self.stored.knows_branch(old) else (prefix, twin)
-        return prefix, twin
+            return (old, None) if self.stored.knows_branch(old) else (prefix, identical_call)
+        return prefix, identical_call
 
-    def _claim(self, call: str, subject: Subject, proposed: str | None = None) -> tuple[str, Callable[[], Twin] | None]:
+    def _claim(
+        self, call: str, subject: Subject, proposed: str | None = None
+    ) -> tuple[str, Callable[[], IdenticalCall] | None]:
         caller = self.caller
         caller.count_by_call[call] = turn = caller.count_by_call.get(call, 0) + 1
         try:
-            label = self._twins_of(call).claim(caller, turn, subject, proposed)
+            label = self._identical_calls_of(call).claim(caller, turn, subject, proposed)
         except MixedUpError:
             text = (
                 "Tasks in ctx.host ask for equal operations in another order than before, and cannot be told apart; "
@@ -199,11 +201,11 @@ class Numbering:
                 Difference(self.position, "equal operations", "them in another order", text, {})
             )
             raise asyncio.CancelledError("the run no longer runs here") from None
-        if self._attempt.history.reusable and self._twins_of(call).has_replaced(caller, turn, subject, label):
+        if self._attempt.history.reusable and self._identical_calls_of(call).has_replaced(caller, turn, subject, label):
             self._attempt.matcher.diverged.add(host_of(self.position) or self.position)
         if not (subject.exact or self.root.born):
             return label, None  # no other task runs concurrently
-        twin = Twin(
+        identical_call = IdenticalCall(
             self._kind_of(call),
             label,
             caller.task,
@@ -214,23 +216,28 @@ class Numbering:
             subject.timeless,
         )
         return label, partial(
-            self._stored if self.root.scope.has_new_marks else Twins.with_count, self._twins[call], twin
+            self._stored if self.root.scope.has_new_marks else IdenticalCalls.with_count,
+            self._identical_calls[call],
+            identical_call,
         )
 
-    def _stored(self, twins: Twins, twin: Twin) -> Twin:
+    def _stored(self, identical_calls: IdenticalCalls, identical_call: IdenticalCall) -> IdenticalCall:
         """Return a twin that release 0.2.0 would misread, for a record that is being written."""
-        self._attempt.out.require_format(STABLE_REPLAY)
-        return twins.with_count(twin)
+        self._attempt.write_buffer.require_format(STABLE_REPLAY)
+        return identical_calls.with_count(identical_call)
 
-    def _twins_of(self, call: str) -> Twins:
-        twins, history = self._twins.get(call), self._attempt.history
-        if twins is None:
+    def _identical_calls_of(self, call: str) -> IdenticalCalls:
+        identical_calls, history = self._identical_calls.get(call), self._attempt.history
+        if identical_calls is None:
             stored = self.stored
-            of_records = history.twins.get(self._kind_of(call), {}) if history.twins else {}
+            of_records = history.identical_calls.get(self._kind_of(call), {}) if history.identical_calls else {}
             jobs = stored.jobs.get(self._kind_of(call), {}) if stored.jobs else {}
-            twins = Twins((jobs | of_records).values(), lambda twin: twin.label not in of_records or stored.keeps(twin))
-            self._twins[call] = twins
-        return twins
+            identical_calls = IdenticalCalls(
+                (jobs | of_records).values(),
+                lambda identical_call: identical_call.label not in of_records or stored.keeps(identical_call),
+            )
+            self._identical_calls[call] = identical_calls
+        return identical_calls
 
     def _kind_of(self, call: str) -> str:
         return short_digest(f"{self.position} {call}".encode())

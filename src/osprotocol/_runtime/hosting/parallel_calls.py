@@ -139,7 +139,7 @@ class ParallelCalls:
             while self._reopened is not None:
                 await asyncio.wait((self._reopened,))
             self._reopened = attempt.worker.loop.create_future()
-            attempt.gate.bar(self._includes)
+            attempt.barrier.bar(self._includes)
             try:
                 await self._wait_and_record(hosted, call.stored, record)
             finally:
@@ -201,7 +201,7 @@ class ParallelCalls:
                 assert self._reopened is not None
                 self._reopened.set_result(None)
                 self._reopened = None
-                attempt.gate.unbar(self._includes)
+                attempt.barrier.unbar(self._includes)
                 loop.call_soon(end_busy)
 
         check(0)
@@ -255,5 +255,5 @@ def _is_cancelled_again(attempt: Attempt, hold: _Hold) -> bool:
 
 def _store(attempt: Attempt, record: StoredCall, stored: _Hold, hold: _Hold) -> None:
     if hold != stored and not attempt.claim.is_over:
-        attempt.out.require_format(FINISHED_WORK)
+        attempt.write_buffer.require_format(FINISHED_WORK)
         record.update(**{_HELD: hold._asdict()})

@@ -9,9 +9,9 @@ from osprotocol._lifecycle.positions import furthest
 from osprotocol._runtime.compat import old_journals
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.replay.history import History
-from osprotocol._runtime.stored.fingerprints import Twin
+from osprotocol._runtime.stored.fingerprints import IdenticalCall
 from osprotocol._runtime.stored.markers import HostedJob, Swap
-from osprotocol._runtime.subjects import TwinIndex, index_twins
+from osprotocol._runtime.subjects import IdenticalCallIndex, index_identical_calls
 
 
 class Stored:
@@ -25,7 +25,7 @@ class Stored:
     _history: History
 
     def __init__(self) -> None:
-        self.jobs: TwinIndex = {}
+        self.jobs: IdenticalCallIndex = {}
         self.swaps: list[tuple[str, Swap]] = []
         self._is_read = False
 
@@ -34,23 +34,23 @@ class Stored:
         if not self._is_read:
             self._is_read = True
             self._history = history
-            index_twins((job.twin for _, job in history.markers.of(HostedJob)), self.jobs)
+            index_identical_calls((job.identical_call for _, job in history.markers.of(HostedJob)), self.jobs)
             self.swaps = list(history.markers.of(Swap))
         return self
 
-    def keep_job(self, attempt: Attempt, host: str, twin: Twin) -> None:
+    def keep_job(self, attempt: Attempt, host: str, identical_call: IdenticalCall) -> None:
         """Store the twin of a new job before its first effect. The idempotency keys of its steps depend on it."""
-        if not (_has(self._history.twins, twin) or _has(self.jobs, twin)):
-            attempt.out.require_format(SAFE_RECOVERY)
-            attempt.journal.mark(host, HostedJob(twin))
+        if not (_has(self._history.identical_calls, identical_call) or _has(self.jobs, identical_call)):
+            attempt.write_buffer.require_format(SAFE_RECOVERY)
+            attempt.journal.mark(host, HostedJob(identical_call))
 
     def knows_branch(self, prefix: str) -> bool:
         """Return whether an earlier pass or attempt recorded anything in the branch with this prefix."""
         return prefix.removesuffix(".") in self._branches
 
-    def keeps(self, twin: Twin) -> bool:
+    def keeps(self, identical_call: IdenticalCall) -> bool:
         """Return whether a record that still has its position carries a twin."""
-        return _has(self._kept_twins, twin)
+        return _has(self._kept_identical_calls, identical_call)
 
     @cached_property
     def old_hosts(self) -> dict[str, bool]:
@@ -63,12 +63,12 @@ class Stored:
         return furthest([*self._history.recorded, *(record.position for record in leftovers)])
 
     @cached_property
-    def _kept_twins(self) -> TwinIndex:
-        kept: TwinIndex = {}
+    def _kept_identical_calls(self) -> IdenticalCallIndex:
+        kept: IdenticalCallIndex = {}
         for record in self._history.recorded.values():
-            index_twins(record.details.twins, kept)
+            index_identical_calls(record.details.identical_calls, kept)
         return kept
 
 
-def _has(index: TwinIndex, twin: Twin) -> bool:
-    return twin.label in index.get(twin.kind, ())
+def _has(index: IdenticalCallIndex, identical_call: IdenticalCall) -> bool:
+    return identical_call.label in index.get(identical_call.kind, ())

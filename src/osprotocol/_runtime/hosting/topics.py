@@ -56,7 +56,7 @@ def _subjects(content: Any) -> tuple[Subject, Subject]:
         released = [item.released if type(item) is Topic else item for item in content]
     reader = Content(is_portable=True)
     subject = subject_of(portable, reader)
-    may_differ = reader.is_restated or released is not portable
+    may_differ = reader.has_legacy_digest or released is not portable
     return subject, subject_of(released) if may_differ else subject
 
 
@@ -64,7 +64,11 @@ def _is_in_journal(subject: Subject) -> bool:
     attempt = executing_attempt.get()
     if attempt is None:
         return False
-    return any(twin.timeless == subject.timeless for twins in attempt.history.twins.values() for twin in twins.values())
+    return any(
+        identical_call.timeless == subject.timeless
+        for identical_calls in attempt.history.identical_calls.values()
+        for identical_call in identical_calls.values()
+    )
 
 
 def _narrowed(topic: str, subject: Subject) -> str:

@@ -31,7 +31,7 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
     if attempt.sagas is not None and attempt.sagas.is_in_block(branch.position):
         raise InvalidOptionError("ctx.continue_with", "would lose the undos of ctx.saga(); call it after the block")
     data, losses = attempt.claim.workflow.parameters.dump_with_losses(args, kwargs)
-    attempt.out.require_format_of(data)
+    attempt.write_buffer.require_format_of(data)
     position = branch.next_position()
     is_new = check_recorded(attempt, position, OperationCall("value", _NAME)) is None
     await pass_rejections(attempt, branch, "its next chapter", is_new=is_new)  # which would not know of them

@@ -47,7 +47,7 @@ from osprotocol._runtime.operations.requests.inputs import ask_input, ask_messag
 from osprotocol._runtime.operations.run_input import load_input
 from osprotocol._runtime.operations.steps.execute import execute_step
 from osprotocol._runtime.signals import Unwind
-from osprotocol._runtime.stored.markers import WHOLE_RUN, CountedDraws
+from osprotocol._runtime.stored.markers import WHOLE_RUN, CountedGeneratedValues
 from osprotocol._saga import Saga
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, has_large_value
@@ -144,7 +144,7 @@ class EmbeddedContext(Context):
             attempt.journal.record(c.Entry("sleep.started", position, "sleep", str(length), None, value))
         wait = Wait()
         ended = c.Entry("sleep.completed", position, "sleep", str(length))
-        attempt.agenda.add_timer(until, paused, event, branch, wait, ended)
+        attempt.outcome_queue.add_timer(until, paused, event, branch, wait, ended)
         await attempt.scheduler.outcome(branch, position, wait)
 
     # ---------------------------------------------------------------- gather
@@ -220,7 +220,7 @@ class EmbeddedContext(Context):
         def make(number: int) -> ContextOperation:
             return operation(fn, values[order[number]])
 
-        progress = attempt.residence.track_progress()
+        progress = attempt.eviction.track_progress()
         progress.begin(len(values))
         try:
             kind = FinishingMap if finish else Map
@@ -371,7 +371,7 @@ class EmbeddedContext(Context):
         publish(self._attempt, values)
 
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
-        attempt, progress = self._attempt, self._attempt.residence.track_progress()
+        attempt, progress = self._attempt, self._attempt.eviction.track_progress()
         progress.replace()
         if attempt.journal.is_new(attempt.enter(called("ctx.report_progress"))):
             progress.store(current, total, message)
@@ -391,23 +391,23 @@ class EmbeddedContext(Context):
 
     def now(self) -> datetime:
         attempt = self._attempt
-        position, key = self._draw(called("ctx.now"), "now")
+        position, key = self._generate(called("ctx.now"), "now")
         now = int(recorded_value(attempt, position, "now", lambda: str(shown_now(attempt.worker.clock)), key))
         self._frozen_now = self._frozen_now or FrozenNowCheck()
         self._frozen_now.note_time(attempt.claim, now)
         return to_datetime(now)
 
-    def _draw(self, call: Call, kind: str) -> tuple[str, str]:
+    def _generate(self, call: Call, kind: str) -> tuple[str, str]:
         """Return the position and the key of the next draw."""
         attempt = self._attempt
         position = attempt.enter(call).next_position()
-        draws = attempt.caller.draws or attempt.caller.begin_draws(attempt.claim.state)
-        if draws.are_counted:
-            attempt.journal.mark(WHOLE_RUN, CountedDraws())
-        key = draws.key_at(position, kind)
+        generated_values = attempt.caller.generated_values or attempt.caller.begin_generated_values(attempt.claim.state)
+        if generated_values.are_counted:
+            attempt.journal.mark(WHOLE_RUN, CountedGeneratedValues())
+        key = generated_values.key_at(position, kind)
         if is_users(call[1].co_filename):  # an adapter matches its own calls
             is_late = attempt.journal.has_new_outcome or attempt.cursor.is_past_retry
-            draws.note_seen(position, key, is_late_uuid=kind == "uuid" and is_late)
+            generated_values.note_seen(position, key, is_late_uuid=kind == "uuid" and is_late)
         return position, key
 
     @property
@@ -416,10 +416,10 @@ class EmbeddedContext(Context):
         return state.root_of_chapter or state.seed
 
     def uuid(self) -> UUID:
-        return derived_uuid(self._seed, self._draw(called("ctx.uuid"), "uuid")[1])
+        return derived_uuid(self._seed, self._generate(called("ctx.uuid"), "uuid")[1])
 
     def random(self) -> float:
-        return derived_fraction(self._seed, self._draw(called("ctx.random"), "random")[1])
+        return derived_fraction(self._seed, self._generate(called("ctx.random"), "random")[1])
 
 
 def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[], str], key: str | None = None) -> str:
@@ -433,9 +433,13 @@ def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[]
     if (missing := attempt.cursor.expected) is not None and behind([position], [missing.position]):
         attempt.stop_if_unclaimed("it has passed that position")  # repaired code would trip over its record
         raise Unwind
-    key, draws = None if key == position else key, attempt.caller.draws
+    key, generated_values = None if key == position else key, attempt.caller.generated_values
     reusable = attempt.history.reusable.take(position, "value", name, key)
-    if reusable is not None and reusable.position != position and not (draws and draws.unconfirmed):
+    if (
+        reusable is not None
+        and reusable.position != position
+        and not (generated_values and generated_values.unconfirmed)
+    ):
         reusable = None
     value = make() if reusable is None else reusable.last.value or "0"
     attempt.journal.record(c.Entry("value.recorded", position, name, key, None, value))
@@ -475,9 +479,9 @@ async def execute(attempt: Attempt) -> Any:
     try:
         return await attempt.claim.workflow.function(context, *args, **kwargs)
     finally:
-        if attempt.residence.progress is not None:
-            attempt.residence.progress.flush_report()
+        if attempt.eviction.progress is not None:
+            attempt.eviction.progress.flush_report()
         if attempt.sagas is not None and not attempt.claim.is_over:
             await attempt.sagas.close_leftovers(root)
         if attempt.cancellation.stragglers and not attempt.claim.is_over:
-            await attempt.cancellation.wait_before_end(root, attempt.agenda)
+            await attempt.cancellation.wait_before_end(root, attempt.outcome_queue)

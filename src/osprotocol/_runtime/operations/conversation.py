@@ -53,14 +53,14 @@ def publish(attempt: Attempt, values: dict[str, Any]) -> None:
 def _write_state(name: str, text: str, journal: Journal) -> None:
     secrets = notes_in(text).get(SECRETS)
     head = f'{{"schema":{encode(secrets)},"value":' if secrets else '{"value":'
-    record = with_last_field(head, _storable(journal.out, text))
+    record = with_last_field(head, _storable(journal.write_buffer, text))
     if journal.history.published.get(name) != record:
         journal.history.note_published(name, str(record))
         journal.record(c.Entry(PUBLISHED, None, name, value=record))
 
 
-def _storable(out: WriteBuffer, text: str) -> str:
-    return out.storable(text.encode()) if is_large(text) else text
+def _storable(write_buffer: WriteBuffer, text: str) -> str:
+    return write_buffer.storable(text.encode()) if is_large(text) else text
 
 
 async def wait_for_call(
@@ -90,9 +90,11 @@ class _ReceivedCall(Call[Any]):
         del attempt.local(_OpenCalls)[number]
         earlier = attempt.history.call_answers.get(number)
         if earlier is None and attempt.cursor.continuing and attempt.cursor.is_left_behind(branch.position):
-            attempt.journal.after_replay(number, partial(_withhold_answer, name, number, attempt.out))
+            attempt.journal.after_replay(number, partial(_withhold_answer, name, number, attempt.write_buffer))
         elif earlier is None:
-            attempt.journal.after_replay(number, partial(_write_answer, name, number, outcome, text, attempt.out))
+            attempt.journal.after_replay(
+                number, partial(_write_answer, name, number, outcome, text, attempt.write_buffer)
+            )
         elif (told := decode(earlier.value)["outcome"]) not in (outcome, "ended"):
             before, now = ("a reply" if one == "replied" else "a rejection" for one in (told, outcome))
             problem = f"The caller of {name!r} has received {before}, but the code now gives {now}"
@@ -125,19 +127,19 @@ def end_open_calls(attempt: Attempt) -> None:
     """Tell the callers who still wait that the chapter which read their calls is over."""
     for number, name in attempt.local(_OpenCalls).items():
         if number not in attempt.history.call_answers:
-            _write_answer(name, number, "ended", _NEW_CHAPTER, attempt.out)
+            _write_answer(name, number, "ended", _NEW_CHAPTER, attempt.write_buffer)
 
 
-def _withhold_answer(name: str, number: int, out: WriteBuffer) -> None:
-    out.require_format(SAFE_RECOVERY)  # 0.3.0 would replay this as a rejection that has become a reply
-    _write_answer(name, number, "ended", _NEW_CHAPTER, out)
+def _withhold_answer(name: str, number: int, write_buffer: WriteBuffer) -> None:
+    write_buffer.require_format(SAFE_RECOVERY)  # 0.3.0 would replay this as a rejection that has become a reply
+    _write_answer(name, number, "ended", _NEW_CHAPTER, write_buffer)
 
 
-def _write_answer(name: str, number: int, outcome: Outcome, text: str, out: WriteBuffer) -> None:
-    answer = answer_text(number, outcome, _storable(out, text))
+def _write_answer(name: str, number: int, outcome: Outcome, text: str, write_buffer: WriteBuffer) -> None:
+    answer = answer_text(number, outcome, _storable(write_buffer, text))
 
     def write(transaction: Transaction) -> None:
-        out.claim.record_in(transaction, c.Entry(ANSWERED, None, name, value=answer))
-        messages.answer_call(transaction, out.claim.key, name, number, answer)
+        write_buffer.claim.record_in(transaction, c.Entry(ANSWERED, None, name, value=answer))
+        messages.answer_call(transaction, write_buffer.claim.key, name, number, answer)
 
-    out.transact(write)
+    write_buffer.transact(write)

@@ -11,7 +11,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.operations.matching.changed_types import check_type
 from osprotocol._runtime.operations.matching.recorded_calls import load
 from osprotocol._runtime.signals import Unwind
-from osprotocol._values.annex import has_annex
+from osprotocol._values.annex import has_metadata
 from osprotocol._values.serialization.provenance import provenance_of
 from osprotocol.errors import InvalidValueError
 
@@ -51,7 +51,7 @@ def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
     if unknown:
         _check_unknown_fields(attempt, unknown)
     is_long_task = len(stored) >= _LONG_INPUT and attempt.claim.workflow._is_task and state.chapter == 1
-    if is_long_task and parameters.are_plain_json and not has_annex(stored):
+    if is_long_task and parameters.are_plain_json and not has_metadata(stored):
         attempt.caller.note_plain_input(partial(parameters.load, stored, state.input_digest))
     return arguments
 

@@ -195,7 +195,7 @@ class StepProcess:
         group = self._popen.pid
         self._kill_group()
         code = self._popen.wait()
-        while self._kill_group() and _has_living_members(group):
+        while self._kill_group() and _has_live_members(group):
             stand_still(_POLL_S)
         with suppress(ChildProcessError):  # as process 1 of a container, we inherit the orphans
             while True:
@@ -217,7 +217,7 @@ def _boot_path() -> list[str]:
     return [library, os.path.join(library, "lib-dynload"), *map(str, sys.path)]
 
 
-def _has_living_members(group: int) -> bool:
+def _has_live_members(group: int) -> bool:
     """Whether a process group has more than zombies, which a container's process 1 may never reap."""
     if not os.path.isdir("/proc"):
         return True  # macOS, which reaps orphans at once

@@ -31,7 +31,7 @@ from osprotocol._runtime.stored.markers import (
     is_marker,
     parse_marker,
 )
-from osprotocol._runtime.subjects import TwinIndex, index_twins
+from osprotocol._runtime.subjects import IdenticalCallIndex, index_identical_calls
 from osprotocol._values.json import decode, encode
 
 _OUTLAST_SAGAS = DiscardedSaga, OfferedSaga, UndoneCall
@@ -59,7 +59,7 @@ class History:
     What the code has stored beside its operations:
         patches: the positions and names at which `ctx.patched` returned True.
         markers: our own facts.
-        twins: what distinguishes equal operations of a `ctx.host`.
+        identical_calls: what distinguishes equal operations of a `ctx.host`.
         published: by name, the newest record of the run's state.
         call_answers: by the number of its message, the event that answered a call.
 
@@ -109,7 +109,7 @@ class History:
         self.late: dict[str, Recorded] = {}
         self.patches: dict[tuple[str, str], None] = {}
         self.markers = MarkerIndex()
-        self.twins: TwinIndex = {}
+        self.identical_calls: IdenticalCallIndex = {}
         self.published: dict[str, str] = {}
         self.call_answers: dict[int, Event] = {}
         self.answered: dict[str, Event] = {}
@@ -217,7 +217,7 @@ class History:
 
     def note_reuse(self, reused: Recorded) -> None:
         """Forget the failure that a late result has replaced, so that no later call gets its idempotency key."""
-        if (failed := self.undone.twin_of(reused)) is not None:
+        if (failed := self.undone.identical_call_of(reused)) is not None:
             self.undone.remove(failed)
 
     def note_cleanups(self, cleanups: Iterable[Recorded]) -> None:
@@ -254,7 +254,7 @@ class History:
                 is_admitted = is_edited and has_counted_position
             if is_admitted:
                 self.recorded[position] = step
-                index_twins(step.details.twins, self.twins)
+                index_identical_calls(step.details.identical_calls, self.identical_calls)
 
     def forget_interruptions(self) -> None:
         """Forget which steps were running, or may have been."""
@@ -367,7 +367,7 @@ class History:
     def put_in_doubt(self, steps: Iterable[Recorded]) -> None:
         """Have a person decide about forgotten steps that were cut off, unless a late result tells how they ended."""
         for step in steps:
-            late = self.reusable.twin_of(step)
+            late = self.reusable.identical_call_of(step)
             has_finished_late = late is not None and late.last.type == "step.completed"
             if not has_finished_late:
                 self.undone.remove(step)

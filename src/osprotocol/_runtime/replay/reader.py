@@ -33,7 +33,7 @@ from osprotocol._runtime.stored.events import (
     TIMER_SHIFTS,
     set_aside_by,
 )
-from osprotocol._runtime.subjects import index_twins
+from osprotocol._runtime.subjects import index_identical_calls
 from osprotocol._store.published import PUBLISHED
 from osprotocol._values.json import decode, decode_or, encode
 from osprotocol._values.large import has_large_value, placeholder_in
@@ -64,15 +64,15 @@ class JournalReader:
 
     Args:
         history: to which it adds them.
-        edition_by_former: today's edition of the reader's code, by the one that releases up to 0.4.0 recorded for it.
+        source_version_by_former: today's edition of the reader's code, by the one that releases up to 0.4.0 recorded for it.
     """
 
-    def __init__(self, history: History, edition_by_former: Mapping[str | None, str]) -> None:
+    def __init__(self, history: History, source_version_by_former: Mapping[str | None, str]) -> None:
         self._history = history
-        self._edition_by_former = edition_by_former
+        self._source_version_by_former = source_version_by_former
         # Of the newest claim; see `Recorded`.
         self._code: str | None = None
-        self._edition: str | None = None
+        self._source_version: str | None = None
         self._format = FIRST_FORMAT
         self._attempt = 0
         # The records were copied from another run, so none of them executed a step again.
@@ -85,9 +85,9 @@ class JournalReader:
             if (read_event := _READERS.get(event.type)) is not None:
                 read_event(self, event)
 
-    def _respelled(self, edition: str | None) -> str | None:
+    def _respelled(self, source_version: str | None) -> str | None:
         """Return a recorded code or edition as it is computed today, if it is that of the reader's code."""
-        return self._edition_by_former.get(edition, edition)
+        return self._source_version_by_former.get(source_version, source_version)
 
     # ------------------------------------------------------ claims and attempts
 
@@ -104,10 +104,10 @@ class JournalReader:
             self._end_attempt()
             self._is_inherited = False
         self._code = claim.get("code")
-        self._edition = claim.get("edition", self._code)
-        if self._edition in self._edition_by_former:
+        self._source_version = claim.get("edition", self._code)
+        if self._source_version in self._source_version_by_former:
             self._code = self._respelled(self._code)
-            self._edition = self._respelled(self._edition)
+            self._source_version = self._respelled(self._source_version)
         self._attempt = claim.get("attempt", 1)
         self._format = claim.get("format", FIRST_FORMAT)
         if self._format == FIRST_FORMAT:
@@ -124,12 +124,12 @@ class JournalReader:
             self._note_crash(event)
 
     def _note_crash(self, event: Event) -> None:
-        if not self._edition:
+        if not self._source_version:
             return  # its code is unknown, so no change of it can be seen
         history = self._history
-        crash = crash_at(event, self._edition, history.recorded, history.answered)
+        crash = crash_at(event, self._source_version, history.recorded, history.answered)
         if self._format < SAFE_RECOVERY:
-            crash.lenient_editions.append(self._edition)
+            crash.lenient_source_versions.append(self._source_version)
         history.crashes += (crash,)
 
     def _set_aside(self, event: Event) -> None:
@@ -138,7 +138,7 @@ class JournalReader:
         code_of_source = self._respelled(decode(event.value).get("code"))
         if code_of_source is not None:  # they were inherited from another run
             for record in filter(None, map(history.recorded.get, (*forgotten, *(offered or ())))):
-                record.code = record.edition = code_of_source
+                record.code = record.source_version = code_of_source
         history.set_aside(forgotten, offered)
         history.retry_event = event.number
         history.interruption_event = 0
@@ -185,9 +185,9 @@ class JournalReader:
     def _operation_of(self, event: Event, position: str) -> Recorded:
         """Return the operation that a record belongs to, and add it if this is its first."""
         history = self._history
-        called = Recorded(event.type.partition(".")[0], event.name, event.digest, self._code, self._edition)
-        if called.details.twins:
-            index_twins(called.details.twins, history.twins)
+        called = Recorded(event.type.partition(".")[0], event.name, event.digest, self._code, self._source_version)
+        if called.details.identical_calls:
+            index_identical_calls(called.details.identical_calls, history.identical_calls)
         if position in history.interrupted:
             self._end_interruption(position, event.name)
         if history.mismatched_codes or history.accepts.unused:
@@ -257,7 +257,7 @@ class JournalReader:
         if undone is None:
             if edited := history.undone.interrupted(step.name or "", position):
                 history.undone.remove(edited[0])
-        elif (late := history.reusable.twin_of(undone)) is not None:
+        elif (late := history.reusable.identical_call_of(undone)) is not None:
             history.reusable.remove(late)  # it came too late for this attempt, and belongs to no other call
 
     def _carried(self, event: Event) -> None:
@@ -279,7 +279,7 @@ class JournalReader:
                 self._end_interruption(step.position, step.name)
                 history.interrupted[step.position] = step
                 step.format = self._format
-                step.edition = self._respelled(step.edition)
+                step.source_version = self._respelled(step.source_version)
 
     def _end_interruption(self, position: str, name: str | None) -> None:
         """Forget the interrupted step at a position. If another operation has taken its place, it keeps its key."""
@@ -298,11 +298,11 @@ class JournalReader:
         late = _late_step(event, self._code)
         if late is None or history.markers.is_discarded(late.position):
             return
-        index_twins(late.details.twins, history.twins)
-        is_awaiting_retry = history.undone.twin_of(late) is not None and late.position not in history.recorded
+        index_identical_calls(late.details.identical_calls, history.identical_calls)
+        is_awaiting_retry = history.undone.identical_call_of(late) is not None and late.position not in history.recorded
         if not is_awaiting_retry or late.is_unverified:
             history.late[late.position] = late
-        elif history.reusable.twin_of(late) is None:  # several tries may have finished
+        elif history.reusable.identical_call_of(late) is None:  # several tries may have finished
             history.reusable.add(late)
 
     # --------------------------------------------------- mismatches and people
@@ -333,16 +333,18 @@ class JournalReader:
         if known := history.recorded.get(position) or history.interrupted.get(position):
             known.accept(event.name, event.digest)
             if event.value is not None:  # by a person, and not inherited from another run
-                accepts = accepts._replace(unused={**accepts.unused, position: Accept(self._edition, event.value)})
+                accepts = accepts._replace(
+                    unused={**accepts.unused, position: Accept(self._source_version, event.value)}
+                )
         elif position == "input":
             accepts = accepts._replace(covers_input=True)
         history.accepts = accepts
 
-    def _accept_crashes(self, edition: str | None) -> None:
+    def _accept_crashes(self, source_version: str | None) -> None:
         for crash in self._history.crashes:
-            crash.editions.append(self._respelled(edition))
-            if edition and self._format < STOPPED_WORK:  # of the worker that asked
-                crash.lenient_editions.append(edition)
+            crash.source_versions.append(self._respelled(source_version))
+            if source_version and self._format < STOPPED_WORK:  # of the worker that asked
+                crash.lenient_source_versions.append(source_version)
 
     # -------------------------------------------------------------- other facts
 

@@ -61,14 +61,29 @@ class Recorded:
         accepted: the other names and digests for which a person has accepted it.
         format: the newest that the worker knew which wrote its last record; the first if it was inherited.
         attempt: the number of the attempt in which its outcome came about; 0 if that was in another run.
-        edition: as `code`, and also differs after an edit that keeps a workflow's version.
+        source_version: as `code`, and also differs after an edit that keeps a workflow's version.
         borrowed: the record of another call, whose outcome a person has accepted for it in a retry.
         is_unverified: it is a late result of a release up to 0.4.0, which also stored those of steps that gave up.
     """
 
     __slots__ = (
-        "_details_text", "accepted", "attempt", "begun", "borrowed", "code", "completed", "details", "digest",
-        "edition", "fingerprint", "format", "is_unverified", "key", "kind", "name", "retries",
+        "_details_text",
+        "accepted",
+        "attempt",
+        "begun",
+        "borrowed",
+        "code",
+        "completed",
+        "details",
+        "digest",
+        "fingerprint",
+        "format",
+        "is_unverified",
+        "key",
+        "kind",
+        "name",
+        "retries",
+        "source_version",
     )  # fmt: skip
 
     def __init__(
@@ -77,7 +92,7 @@ class Recorded:
         name: str | None,
         stored_digest: str | None,
         code: str | None = None,
-        edition: str | None = None,
+        source_version: str | None = None,
         *,
         begun: Event | None = None,
         key: str | None = None,
@@ -89,7 +104,7 @@ class Recorded:
         self.fingerprint = parse_fingerprint(digest, self.is_start)
         self.details = parse_details(self._details_text)
         self.code = code
-        self.edition = edition
+        self.source_version = source_version
         self.begun = begun
         self.key = key
         self.completed: Event | None = None
@@ -111,10 +126,10 @@ class Recorded:
             self._details_text = newer._details_text
             self.details = newer.details
 
-    def add_draws(self, checksum: str) -> None:
+    def add_generated_values(self, checksum: str) -> None:
         """Give a record without draws the checksum of those that the code has seen, before it is reused."""
-        self.details = self.details._replace(draws=checksum)
-        self._details_text = with_details(self._details_text, CallDetails(draws=checksum))
+        self.details = self.details._replace(generated_values=checksum)
+        self._details_text = with_details(self._details_text, CallDetails(generated_values=checksum))
 
     def accept(self, name: str | None, digest: str | None) -> None:
         """Note that a person has accepted it for another call."""
@@ -342,7 +357,7 @@ class ReusableRecords:
         """Return the records that had a position."""
         return list(self._under(position))
 
-    def twin_of(self, other: Recorded) -> Recorded | None:
+    def identical_call_of(self, other: Recorded) -> Recorded | None:
         """Return the record of the same call as another, from the same position."""
         same = self._under(other.kind, other.name, other.digest)
         return next((record for record in same if record.position == other.position), None)
@@ -399,8 +414,8 @@ class ReusableRecords:
         equal = self._equal(kind, name, digest)
         here = (record for record in self.at(position) if (record.kind, record.name) == (kind, name))
         found = next(filter(is_same or (lambda record: id(record) in equal), here), None)
-        is_counted_draw = kind == "value" and bool(digest)
-        may_have_moved = kind in _CALLS or is_counted_draw
+        is_counted_generated_value = kind == "value" and bool(digest)
+        may_have_moved = kind in _CALLS or is_counted_generated_value
         if found is None and may_have_moved:
             found = next(iter(equal.values()), None)
         if found is not None:

@@ -85,11 +85,11 @@ class Accept(NamedTuple):
     """A person's `accept` for one record.
 
     Attributes:
-        edition: of the code that asked.
+        source_version: of the code that asked.
         value: JSON, which has the `edit` if they accepted that at every position.
     """
 
-    edition: str | None
+    source_version: str | None
     value: str
 
 

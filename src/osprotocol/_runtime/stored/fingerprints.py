@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 ARGUMENTS_LENGTH = 16
 """The number of characters in the digest of all arguments."""
-UNSURE_DRAWS = "?"
+UNCERTAIN_GENERATED_VALUES = "?"
 """The checksum of a call whose draws are unknown, or were in doubt when it was made."""
 
 _PATH_LENGTH = 5
@@ -34,7 +34,7 @@ class IdentityFlags(NamedTuple):
     """What limits the comparison of a call.
 
     Attributes:
-        is_opaque, is_unknown, is_cut: see `Surroundings`.
+        is_opaque, is_unknown, is_cut: see `CapturedState`.
         has_iterators: it receives an iterator, directly or through an object or a closure.
         is_portable: release 0.2.0 may have made its digest of bytecode or of a library's storage, and it has neither.
     """
@@ -47,7 +47,7 @@ class IdentityFlags(NamedTuple):
 
 
 class IdentityDigests(NamedTuple):
-    """Digests of what the JSON of the arguments omits; see `Surroundings`.
+    """Digests of what the JSON of the arguments omits; see `CapturedState`.
 
     `kinds` includes the types of the data in the arguments, and `text` their keys. A run's input has only `kinds`.
     """
@@ -87,7 +87,7 @@ class Passing(NamedTuple):
     digest: str = ""
 
 
-class Twin(NamedTuple):
+class IdenticalCall(NamedTuple):
     """One of several equal operations in a `ctx.host`: who asked for it, and about what.
 
     Attributes:
@@ -115,15 +115,15 @@ class CallDetails(NamedTuple):
 
     Attributes:
         names: its arguments by name, in order. None if a step had none, or a release up to 0.3.0 wrote the record.
-        twins: its own, those of the operations around it, and those of operations before it that have no record.
+        identical_calls: its own, those of the operations around it, and those of operations before it that have no record.
         lost_race: it ended after another branch had won.
-        draws: the checksum of the random values and times that its code had seen; empty if it had seen none.
+        generated_values: the checksum of the random values and times that its code had seen; empty if it had seen none.
     """
 
     names: Mapping[str, Passing] | None = None
-    twins: tuple[Twin, ...] = ()
+    identical_calls: tuple[IdenticalCall, ...] = ()
     lost_race: bool = False
-    draws: str = ""
+    generated_values: str = ""
 
 
 # -------------------------------------------------------------------- writing
@@ -162,12 +162,12 @@ def pack_parts(parts: Iterable[tuple[str, str]]) -> str:
 def with_details(digest: str | None, details: CallDetails) -> str:
     """Return the text that a record stores, given that of its fingerprint."""
     text = with_names(digest, details.names)
-    for twin in details.twins:
-        text += format_twin(twin)
+    for identical_call in details.identical_calls:
+        text += format_identical_call(identical_call)
     if details.lost_race:
         text += "@lost"
-    if details.draws:
-        text += f"@#{details.draws}"
+    if details.generated_values:
+        text += f"@#{details.generated_values}"
     return text
 
 
@@ -186,9 +186,9 @@ def _format_name(argument: tuple[str, Passing]) -> str:
     return f"{name}=" if passing.is_keyword else name
 
 
-def format_twin(twin: Twin) -> str:
+def format_identical_call(identical_call: IdenticalCall) -> str:
     """Return the text of a twin, which `parse_details` reads."""
-    return "@" + ",".join(twin)
+    return "@" + ",".join(identical_call)
 
 
 # -------------------------------------------------------------------- reading
@@ -231,19 +231,19 @@ def unpack_parts(parts: str) -> dict[str, str]:
 def parse_details(text: str) -> CallDetails:
     """Return the fields of the details. Unknown ones are skipped, so copy the text to pass a record on."""
     names = None
-    twins = []
+    identical_calls = []
     lost_race = False
-    draws = ""
+    generated_values = ""
     for item in text.split("@"):
         if item.startswith("("):
             names = _parse_names(item.removeprefix("("))
         elif item.startswith("#"):
-            draws = item.removeprefix("#")
+            generated_values = item.removeprefix("#")
         elif item == "lost":
             lost_race = True
-        elif len(fields := item.split(",")) == len(Twin._fields):
-            twins.append(Twin(*fields))
-    return CallDetails(names, tuple(twins), lost_race, draws)
+        elif len(fields := item.split(",")) == len(IdenticalCall._fields):
+            identical_calls.append(IdenticalCall(*fields))
+    return CallDetails(names, tuple(identical_calls), lost_race, generated_values)
 
 
 @lru_cache(_CACHED)

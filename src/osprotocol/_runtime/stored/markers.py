@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import ClassVar, NamedTuple, TypeAlias
 
 from osprotocol._runtime.stored.events import PATCH
-from osprotocol._runtime.stored.fingerprints import Twin, format_twin, parse_details
+from osprotocol._runtime.stored.fingerprints import IdenticalCall, format_identical_call, parse_details
 from osprotocol._values.json import decode, encode
 
 WHOLE_RUN = "1"
@@ -42,7 +42,7 @@ class ResolvedClauses:
 
 
 @dataclass(frozen=True)
-class CountedDraws:
+class CountedGeneratedValues:
     """The run's random values derive from a counter, and not from their positions."""
 
     name: ClassVar[str] = "osprotocol draws"
@@ -108,11 +108,11 @@ class OldCode:
 class HostedJob:
     """A job without a key has begun in the `ctx.host` here. The keys of its steps depend on its label."""
 
-    twin: Twin
+    identical_call: IdenticalCall
 
     @property
     def name(self) -> str:
-        return f"osprotocol job {format_twin(self.twin)}"
+        return f"osprotocol job {format_identical_call(self.identical_call)}"
 
 
 @dataclass(frozen=True)
@@ -231,7 +231,7 @@ Marker: TypeAlias = (
     Cleanup
     | FinishingStep
     | ResolvedClauses
-    | CountedDraws
+    | CountedGeneratedValues
     | UnreadAnswer
     | QuestionedRejection
     | FirstStep
@@ -253,7 +253,7 @@ _WITHOUT_FIELDS: tuple[Marker, ...] = (
     Cleanup(),
     FinishingStep(),
     ResolvedClauses(),
-    CountedDraws(),
+    CountedGeneratedValues(),
     UnreadAnswer(),
     QuestionedRejection(),
     FirstStep(),
@@ -289,8 +289,8 @@ def parse_marker(name: str) -> Marker | None:
             return DeclinedPatch(patch)
         case ["old", patch]:
             return OldCode(patch)
-        case ["job", *words] if twins := parse_details(" ".join(words)).twins:
-            return HostedJob(twins[0])
+        case ["job", *words] if identical_calls := parse_details(" ".join(words)).identical_calls:
+            return HostedJob(identical_calls[0])
         case ["swap", number, other] if number.isdecimal():
             return Swap(int(number), other)
         case ["agents", digest]:

@@ -15,7 +15,7 @@ from osprotocol._engine.views.workers import worker_info
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._runtime.versions import Peer, jammed_in
+from osprotocol._runtime.versions import Peer, starved_runs_in
 from osprotocol._services.incidents.silences import SILENT_US, Silence, read_silences
 from osprotocol._services.notifications.outbox import Pace, pace_by_address
 from osprotocol._services.notifications.recipients import CHANNELS_SETTING, Recipients
@@ -148,7 +148,7 @@ def read_survey(
     )
     peers = [one for one in map(Peer._make, rows("living_workers")) if is_alive(one.key)]
     workers = [one for row in rows(*of_workers) if (one := worker_info(row, now, is_alive)).status == "alive"]
-    jammed = {run_id: reason for peer in peers for run_id, reason in jammed_in(peer.accepts).items()}
+    jammed = {run_id: reason for peer in peers for run_id, reason in starved_runs_in(peer.accepts).items()}
     responsive = {peer.id for peer in peers} - {one.id for one in workers if one.blocked_since}
     roster = Roster(reader.query, now)
     parts: dict[str, Callable[[], Any]] = {  # they share their round trips

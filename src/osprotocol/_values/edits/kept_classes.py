@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from osprotocol._values.annex import annex_for, notes_in
+from osprotocol._values.annex import metadata_for, notes_in
 from osprotocol._values.edits.class_tree import ClassTree, spellings_of, to_layout, to_tree
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import decode
@@ -52,7 +52,7 @@ def with_classes_of(before: str, after: str, schema: Schema, fits: Fits) -> str:
     layout = to_layout([(new, tree)])
     if layout == named:
         return after
-    return after.rstrip() + annex_for(notes | own._replace(layout=layout, bases_by_class=bases).as_notes())
+    return after.rstrip() + metadata_for(notes | own._replace(layout=layout, bases_by_class=bases).as_notes())
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ from difflib import SequenceMatcher
 from itertools import zip_longest
 from typing import Any, Final
 
-from osprotocol._values.annex import Notes, annex_for, annex_of, notes_in
+from osprotocol._values.annex import Notes, metadata_for, metadata_of, notes_in
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import decode, encode
 from osprotocol._values.redaction import mark_of, with_mark, with_marks
@@ -35,8 +35,12 @@ def with_notes_of(before: str | None, after: str) -> str:
     A value that has notes of its own, besides its classes, keeps those. What was marked as secret stays so.
     """
     classes, mark = provenance_of(after).as_notes(), with_marks(None, before, after)
-    if before is not None and annex_of(before) and annex_of(after) == with_mark(annex_for(classes), mark_of(after)):
-        after = after.rstrip() + annex_for(_kept(decode(before), decode(after), notes_in(before)) | classes)
+    if (
+        before is not None
+        and metadata_of(before)
+        and metadata_of(after) == with_mark(metadata_for(classes), mark_of(after))
+    ):
+        after = after.rstrip() + metadata_for(_kept(decode(before), decode(after), notes_in(before)) | classes)
     return with_mark(after, mark)
 
 

@@ -177,7 +177,7 @@ class _Columns:
         """Each object is read once: the members of an enum are few."""
         content, ids = Content(is_portable=True), list(map(address, values))
         contents = {key: content.read(one) for key, one in dict(zip(ids, values, strict=True)).items()}
-        if content.is_restated:
+        if content.has_legacy_digest:
             raise IrregularError
         if len(content.types) != len(contents) or content.keys or content.live:  # in the value of an enum
             raise IrregularError

@@ -57,12 +57,23 @@ class Content:
         has_array: it has read an array or a frame.
         has_secret: the content of a secret is never read.
         is_cut: the value is too deep to be read to its end.
-        is_restated: `is_portable` has made a difference. Release 0.2.0 read every value without it.
+        has_legacy_digest: `is_portable` has made a difference. Release 0.2.0 read every value without it.
     """
 
     __slots__ = (
-        "_for_people", "_open", "_records", "has_array", "has_secret", "is_cut", "is_portable", "is_restated",
-        "keys", "left", "live", "private", "types",
+        "_for_people",
+        "_open",
+        "_records",
+        "has_array",
+        "has_legacy_digest",
+        "has_secret",
+        "is_cut",
+        "is_portable",
+        "keys",
+        "left",
+        "live",
+        "private",
+        "types",
     )  # fmt: skip
 
     def __init__(self, limit: float = float("inf"), *, for_people: bool = False, is_portable: bool = False) -> None:
@@ -70,7 +81,7 @@ class Content:
         self.keys: list[tuple[Path, str]] = []
         self.live: list[tuple[Path, Any]] = []
         self.private: list[tuple[Path, dict[str, Any]]] = []
-        self.has_array = self.has_secret = self.is_cut = self.is_restated = False
+        self.has_array = self.has_secret = self.is_cut = self.has_legacy_digest = False
         self.left = limit
         self._for_people, self.is_portable = for_people, is_portable
         self._open: set[int] = set()
@@ -174,7 +185,7 @@ class Content:
             return f"<{type(array).__name__} of shape {array.shape if hasattr(array, 'shape') else (len(array),)}>"
         self.has_array = True
         if self.is_portable and (parts := cells_in(array)) is not None:
-            self.is_restated = True
+            self.has_legacy_digest = True
             self.types[-1] = (path, "cells")  # in place of its class
         else:
             types, parts = array_content.parts_of(array)
@@ -191,7 +202,7 @@ class Content:
         if isinstance(atom, Document):
             return repr(atom)  # with the digest of a file
         if self.is_portable and (portable := _portable(atom, library)) is not None:
-            self.is_restated = True
+            self.has_legacy_digest = True
             self.types[-1] = (path, type(atom).__name__)
             return portable
         if library == "pandas":

@@ -21,7 +21,7 @@ from pydantic import ValidationError
 from pydantic_core import SchemaValidator, from_json, to_json
 
 from osprotocol._foundation import limits
-from osprotocol._values.annex import PROVENANCE, Notes, annex_for, has_annex, notes_in
+from osprotocol._values.annex import PROVENANCE, Notes, has_metadata, metadata_for, notes_in
 from osprotocol._values.frames import scalars
 from osprotocol._values.identity.sets import SETS, is_stand_in, with_former, with_sorted_sets
 from osprotocol._values.inspection.columns import without_collections
@@ -242,7 +242,7 @@ class Codec(Generic[T]):
         """
         if len(data) > _MANY_OBJECTS_BYTES and gc.isenabled():
             return without_collections(Codec.load, self, data)  # type: ignore[no-any-return]
-        notes = self._restoring(notes_in, data) if has_annex(data) else None
+        notes = self._restoring(notes_in, data) if has_metadata(data) else None
         if self.annotation is Any:
             try:
                 value = from_json(data)
@@ -293,7 +293,7 @@ class Codec(Generic[T]):
         secrets = self._compiled.secrets if self._compiled else None
         if checked.is_stable and not secrets:  # most values: plain data, with nothing to note or report
             return Stable((checked.data, checked.back))
-        data = self._with_annex(checked, valid, classes, secrets)
+        data = self._with_metadata(checked, valid, classes, secrets)
         lost = checked.losses + checked.changes
         if lost and report is not None:
             report(self.what, lost)
@@ -337,11 +337,13 @@ class Codec(Generic[T]):
             return usual
         raise cast(InvalidValueError, usual)
 
-    def _with_annex(self, checked: _Checked, value: Any, classes: set[type], secrets: dict[str, Any] | None) -> bytes:
+    def _with_metadata(
+        self, checked: _Checked, value: Any, classes: set[type], secrets: dict[str, Any] | None
+    ) -> bytes:
         """What is stored: the JSON, followed by its notes and the mark of its declared secrets."""
         data = checked.data
         if checked.notes:
-            data += annex_for(checked.notes).encode()
+            data += metadata_for(checked.notes).encode()
         may_have_secrets = secrets or (not classes <= PLAIN and any(map(schema_with_secrets, classes)))
         if may_have_secrets:
             data = marked(data.decode(), value, secrets).encode()

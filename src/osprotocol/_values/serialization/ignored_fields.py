@@ -10,7 +10,7 @@ from typing import Any, NamedTuple, TypeAlias
 from pydantic import RootModel
 from pydantic_core import from_json, to_json
 
-from osprotocol._values.annex import annex_for, without_annex
+from osprotocol._values.annex import metadata_for, without_metadata
 from osprotocol._values.inspection.kinds import parts_of
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.members import Field, Members
@@ -26,7 +26,7 @@ _PROBE = {"no type expects this": [[0]]}
 
 def ignored_fields(codec: Codec[Any], data: bytes, value: Any) -> dict[str, Any]:
     """By path, the stored values that have no effect on the `value` that was loaded from `data`."""
-    stored, annex = without_annex(data), annex_for(provenance_of(data).as_notes())
+    stored, metadata = without_metadata(data), metadata_for(provenance_of(data).as_notes())
     try:
         written = _written(codec, stored) if codec.prepare().has_iterables else codec.write(value)
     except OSProtocolError:
@@ -37,7 +37,7 @@ def ignored_fields(codec: Codec[Any], data: bytes, value: Any) -> dict[str, Any]
     for path, (holder, key) in _missing(tree, from_json(written), "$"):
         if path not in missing or missing[path][0][key] is None:
             missing[path] = holder, key
-    unread = (item for item in islice(missing.items(), _MOST_FIELDS) if not _is_read(codec, tree, *item[1], annex))
+    unread = (item for item in islice(missing.items(), _MOST_FIELDS) if not _is_read(codec, tree, *item[1], metadata))
     return {path: holder[key] for path, (holder, key) in unread}
 
 
@@ -57,7 +57,7 @@ def renamed_fields(
     """What looks like a rename in a `value` that was loaded from `data`. The keys of received JSON prove nothing."""
     compiled = codec.prepare()
     tree = from_json(data)
-    annex = annex_for(written.as_notes())
+    metadata = metadata_for(written.as_notes())
     with suppress(OSProtocolError):
         if not compiled.has_iterables and from_json(codec.write(value)) == tree:
             return
@@ -69,7 +69,7 @@ def renamed_fields(
             continue
         extras = getattr(record, "__pydantic_extra__", None) or ()
         with_values = (key for key in rename.lost if stored[key] is not None)
-        if any(key in extras or not _is_read(codec, tree, stored, key, annex) for key in with_values):
+        if any(key in extras or not _is_read(codec, tree, stored, key, metadata) for key in with_values):
             yield rename
 
 
@@ -169,11 +169,11 @@ def _missing(stored: Any, written: Any, path: str) -> Iterator[tuple[str, _Field
             yield from _missing(part, other, f"{path}[]")
 
 
-def _is_read(codec: Codec[Any], tree: Any, holder: dict[str, Any], key: str, annex: str) -> bool:
+def _is_read(codec: Codec[Any], tree: Any, holder: dict[str, Any], key: str, metadata: str) -> bool:
     """Whether an alias or a validator reads a field under another name: then another value in it has an effect."""
-    original, value = to_json(tree) + annex.encode(), holder[key]
+    original, value = to_json(tree) + metadata.encode(), holder[key]
     holder[key] = _PROBE
-    probed = to_json(tree) + annex.encode()
+    probed = to_json(tree) + metadata.encode()
     holder[key] = value
     try:
         usual = _written(codec, original)

@@ -20,7 +20,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from pydantic import RootModel
 
-from osprotocol._values.annex import PROVENANCE, Notes, annex_for, annex_of, notes_in
+from osprotocol._values.annex import PROVENANCE, Notes, metadata_for, metadata_of, notes_in
 from osprotocol._values.inspection.columns import address, flat
 from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
 from osprotocol._values.inspection.traversal import levels_of
@@ -73,12 +73,12 @@ def provenance_of(text: str | bytes) -> Provenance:
 
 def comparable(data: bytes) -> bytes:
     """A stored value as digests cover it: as 0.3.0 wrote it, and with its layout only if that decides a class."""
-    notes = notes_in(data) if annex_of(data) else {}
+    notes = notes_in(data) if metadata_of(data) else {}
     if notes.pop(SECRETS, None) is None and PROVENANCE not in notes:
         return data
     if (written := Provenance(*notes.pop(PROVENANCE, ()))).is_needed:
         notes |= Provenance(written.layout, is_needed=True).as_notes()
-    return data.rstrip() + annex_for(notes).encode()
+    return data.rstrip() + metadata_for(notes).encode()
 
 
 def name_of(cls: type) -> str:

@@ -16,7 +16,7 @@ from pydantic import BaseModel, RootModel
 from pydantic_core import from_json, to_json
 
 from osprotocol._foundation import limits
-from osprotocol._values.annex import Annexed, Notes, annex_for, notes_in
+from osprotocol._values.annex import Notes, ValueWithMetadata, metadata_for, notes_in
 from osprotocol._values.attachments import attachment_of, link_of
 from osprotocol._values.frames import scalars
 from osprotocol._values.identity.sets import SETS, in_order, with_sorted_sets
@@ -49,12 +49,12 @@ _INDEX = re.compile(r"\[\d+\]")
 
 
 def dump_untyped(value: Any, what: str, role: Role) -> str:
-    """JSON of a value, or of an `Annexed`, with the annex from which a receiver's type can restore it.
+    """JSON of a value, or of an `ValueWithMetadata`, with the annex from which a receiver's type can restore it.
 
     Raises:
         InvalidValueError: it has no JSON form. LimitExceededError: it is too large.
     """
-    value, annex = value if isinstance(value, Annexed) else (value, "")
+    value, metadata = value if isinstance(value, ValueWithMetadata) else (value, "")
     limit_name = "VALUE_BYTES" if role in ("message", "answer", "reply") else "PAYLOAD_BYTES"
     classes = classes_in(value)
     if any(map(is_lazy, classes)):
@@ -66,12 +66,12 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
     data, ordered = _write(writable, classes, what, role, is_restored=is_restored)
     if is_restored:
         notes = _checked_notes(value, writable, classes, what, role)
-        annex = annex_for(notes | _provenance(ordered, classes).as_notes())
-    size = len(data) + len(annex)
+        metadata = metadata_for(notes | _provenance(ordered, classes).as_notes())
+    size = len(data) + len(metadata)
     limit = getattr(limits, limit_name)
     if size > limit:
         raise LimitExceededError(what, size, limit_name, limit)
-    text = data.decode() + annex
+    text = data.decode() + metadata
     needs_mark = role != "reply" and not is_plain and any(map(schema_with_secrets, classes))  # viewers see no reply
     return marked(text, value) if needs_mark else text
 
@@ -109,7 +109,7 @@ def _provenance(value: Any, classes: set[type]) -> Provenance:
 def dump_undeclared(value: Any, what: str, role: Literal["reply", "shown"]) -> str:
     """As `dump_untyped`, for a receiver that declares no type. Records become dicts; the annex names other classes."""
     text = dump_untyped(value, what, role)
-    return text.rstrip() + annex_for(notes_in(text) | _class_notes(value, from_json(text)))
+    return text.rstrip() + metadata_for(notes_in(text) | _class_notes(value, from_json(text)))
 
 
 def _class_notes(value: Any, data: Any) -> Notes:

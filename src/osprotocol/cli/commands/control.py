@@ -217,7 +217,9 @@ def _write_new_run(session: Session, snapshot: RunSnapshot, what: str, obstacle:
         say(f"started a {what}" + (f"; {clean(obstacle)}" if obstacle else ""))
 
 
-async def _steer(session: Session, runs: Sequence[str] | None, run_filter: RunFilter, action: c.Steering) -> ExitCode:
+async def _steer(
+    session: Session, runs: Sequence[str] | None, run_filter: RunFilter, action: c.ControlCommand
+) -> ExitCode:
     """Act on the named runs, or on all that match the filter, and print each result. Return the highest exit code."""
     reject_empty(dict.fromkeys(run_filter._empty, ""))
     if bool(runs) == bool(run_filter):

@@ -7,7 +7,7 @@ from typing import Generic, NamedTuple, TypeVar
 
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs.previews import Fork, read_repeated_sagas, rejection_of
-from osprotocol._lifecycle.commands import Steering
+from osprotocol._lifecycle.commands import ControlCommand
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.preview import Budget, OverBudgetError, Preview
 from osprotocol._store.reader import Reader
@@ -42,7 +42,10 @@ class ActionPreviews:
         self._who = who
 
     async def verdicts(
-        self, commands_by_run: Mapping[str, Mapping[K, Steering | Fork]], budget: Budget, known: RunState | None = None
+        self,
+        commands_by_run: Mapping[str, Mapping[K, ControlCommand | Fork]],
+        budget: Budget,
+        known: RunState | None = None,
     ) -> dict[str, Verdict[K]]:
         """Return the verdict on the commands of each run. Each run has the whole budget.
 
@@ -65,7 +68,7 @@ class ActionPreviews:
         return dict(zip(run_ids, await self._engine.readers.read(read), strict=True)) if run_ids else {}
 
     def _verdict(
-        self, preview: Preview, run: RunState, commands: Mapping[K, Steering | Fork], actor: Acting | None
+        self, preview: Preview, run: RunState, commands: Mapping[K, ControlCommand | Fork], actor: Acting | None
     ) -> Verdict[K]:
         verdict: Verdict[K] = Verdict({}, [])
         for name, command in commands.items():

@@ -29,7 +29,7 @@ from osprotocol._engine.views.step_pages import step_page
 from osprotocol._engine.views.stream import StreamReader, as_items, item_of
 from osprotocol._engine.views.worker_details import WorkerDetails, held_run_ids, read_worker_details
 from osprotocol._foundation.ids import check_id, check_run_reference, typed_id
-from osprotocol._lifecycle.commands import Steering
+from osprotocol._lifecycle.commands import ControlCommand
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._lifecycle.state import RunState
 from osprotocol._services.incidents.incident import Incident
@@ -336,7 +336,7 @@ class ScopedEngine:
 
     # ---------------------------------------------------------------- many runs
 
-    def steer(self, run_ids: Sequence[str], command: Steering) -> AsyncIterator[BulkResult]:
+    def steer(self, run_ids: Sequence[str], command: ControlCommand) -> AsyncIterator[BulkResult]:
         """Do a command to many runs. A hidden one is not found."""
         return self._engine.steer(run_ids, command, self._find_visible)
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from osprotocol._client.bulk import ACTION_BY_NAME
 from osprotocol._engine.runs.previews import FOR_EACH_OF_MANY, FOR_ONE_RUN, Fork
 from osprotocol._engine.views.snapshots import StoredUpdate
-from osprotocol._lifecycle.commands import Steering
+from osprotocol._lifecycle.commands import ControlCommand
 from osprotocol.engine import Update
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.action_previews import ActionPreviews
@@ -43,7 +43,7 @@ async def offer_for_page(here: ScopedState, run: RunSnapshot, update: Update) ->
     stored = unredacted(update)
     # A retry reads the journal, which must come from the same snapshot as the state.
     known = stored.state if isinstance(stored, StoredUpdate) and not run.status.is_final else None
-    commands: dict[str, Steering | Fork] = {"fork": Fork(here.who.name), **_commands(here, page_actions(run))}
+    commands: dict[str, ControlCommand | Fork] = {"fork": Fork(here.who.name), **_commands(here, page_actions(run))}
     verdicts = await previews_of(here).verdicts({run.id: commands}, FOR_ONE_RUN, known)
     return _offer(here, commands, verdicts[run.id].obstacles)
 
@@ -57,7 +57,7 @@ async def offers_for(here: ScopedState, runs: Sequence[RunSnapshot]) -> dict[str
     return dict.fromkeys(commands_by_run, Offer((), {})) | offers
 
 
-def _commands(here: ScopedState, actions: Iterable[Action]) -> dict[str, Steering]:
+def _commands(here: ScopedState, actions: Iterable[Action]) -> dict[str, ControlCommand]:
     # The console asks before it retries a run for the second time, and then passes `again`.
     return {name: ACTION_BY_NAME[name].command_with(by=here.who.name, again=True) for name in actions}
 

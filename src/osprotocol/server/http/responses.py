@@ -17,10 +17,10 @@ from starlette.responses import Response, StreamingResponse
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.encodings import as_utf8
-from osprotocol._values.annex import Annexed
+from osprotocol._values.annex import ValueWithMetadata
 from osprotocol._values.json import decode
 from osprotocol._values.large import WHOLE_BYTES, has_large_value
-from osprotocol._values.notes_field import LIST_FIELD, NOTES, annexes_in, with_notes, without_notes
+from osprotocol._values.notes_field import LIST_FIELD, NOTES, metadata_in, with_notes, without_notes
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import problems_of
 from osprotocol.engine import Engine, Update
@@ -150,20 +150,22 @@ def json_body(model: type[B], *, optional: bool = False) -> Any:
 
 
 def _with_annexes(body: B, raw: bytes) -> B:
-    """Wrap a body's values in `Annexed` where a Python client sent an annex, in `notes` or as whitespace."""
+    """Wrap a body's values in `ValueWithMetadata` where a Python client sent an annex, in `notes` or as whitespace."""
     fields = vars(body)
     if NOTES not in fields:
         return body  # it holds no value
-    annexes = annexes_in(raw, fields)
+    annexes = metadata_in(raw, fields)
     if not annexes:
         return body
     if LIST_FIELD in fields:
         items = enumerate(fields[LIST_FIELD])
-        annexed = tuple(Annexed(item, annexes.get(f"/{LIST_FIELD}/{position}", "")) for position, item in items)
+        annexed = tuple(
+            ValueWithMetadata(item, annexes.get(f"/{LIST_FIELD}/{position}", "")) for position, item in items
+        )
         return body.model_copy(update={LIST_FIELD: annexed})
-    [(pointer, annex)] = annexes.items()  # any other body holds one value
+    [(pointer, metadata)] = annexes.items()  # any other body holds one value
     name = pointer.removeprefix("/")
-    return body if fields[name] is None else body.model_copy(update={name: Annexed(fields[name], annex)})
+    return body if fields[name] is None else body.model_copy(update={name: ValueWithMetadata(fields[name], metadata)})
 
 
 def _key_of(request: Request) -> str | None:

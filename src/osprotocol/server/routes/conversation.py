@@ -11,7 +11,7 @@ from starlette.responses import Response
 from osprotocol import errors as e
 from osprotocol._client.responder import call_of
 from osprotocol._foundation import limits
-from osprotocol._values.annex import annex_of, without_annex
+from osprotocol._values.annex import metadata_of, without_metadata
 from osprotocol._values.json import digest, encode
 from osprotocol._values.notes_field import with_notes
 from osprotocol.protocol._wire import TypeNotes, Wire
@@ -71,7 +71,7 @@ class CallReply(Wire):
 async def get_state(run_id: str, here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """Read what a run has published."""
     state = await here.engine.state(run_id)
-    body = b'{"state":%b}%b' % (without_annex(state), annex_of(state).encode())
+    body = b'{"state":%b}%b' % (without_metadata(state), metadata_of(state).encode())
     return reply(with_notes(body, {"/state": state}))
 
 

@@ -95,7 +95,7 @@ async def steer_named(
     return [result_by_id[run_id] for run_id in dict.fromkeys(run_ids)]
 
 
-def _command_of(body: BulkBody, by: str, again: Sequence[str] = ()) -> c.Steering:
+def _command_of(body: BulkBody, by: str, again: Sequence[str] = ()) -> c.ControlCommand:
     return ACTION_BY_NAME[body.action].command_with(by=by, again_for=tuple(again), **dict(body))
 
 

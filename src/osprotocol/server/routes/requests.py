@@ -20,7 +20,7 @@ from osprotocol._lifecycle.request_checks import approval_request, approval_text
 from osprotocol._lifecycle.schema import as_shown, problems_of
 from osprotocol._lifecycle.votes import ambiguity, check_not_decided
 from osprotocol._store import successors
-from osprotocol._values.annex import Annexed
+from osprotocol._values.annex import ValueWithMetadata
 from osprotocol._values.attachments import detach, with_files
 from osprotocol._values.json import encode
 from osprotocol._values.notes_field import with_notes
@@ -363,9 +363,11 @@ def _made(request: Request) -> Response:
 
 
 def _gate_payload(payload: Any) -> str | None:
-    data, annex = payload if isinstance(payload, Annexed) else (payload, "")
+    data, metadata = payload if isinstance(payload, ValueWithMetadata) else (payload, "")
     contents: dict[str, bytes] = {}
-    text = approval_text(None if data is None else Annexed(detach(data, contents), annex), "payload", "editable")
+    text = approval_text(
+        None if data is None else ValueWithMetadata(detach(data, contents), metadata), "payload", "editable"
+    )
     return text and with_files(text, contents)
 
 

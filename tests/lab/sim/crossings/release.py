@@ -107,7 +107,8 @@ class Code:
                     found[name] = task(name=name, step_limit=limits.get(name), **given)(function)
                 else:
                     found[name] = workflow(name=name, **given)(self._body(number))
-                found[name].code = found[name]._edition = str(number + 1)  # as the digest of an edited source file
+                # As the digest of an edited source file.
+                found[name].code = found[name]._source_version = str(number + 1)
         return self._releases[number]
 
     def quotas_here(self) -> dict[str, Quota]:

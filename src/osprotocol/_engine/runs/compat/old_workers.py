@@ -13,7 +13,7 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT, STABLE_REPLAY
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.annex import has_annex
+from osprotocol._values.annex import has_metadata
 from osprotocol.protocol.run import RunOptions
 from osprotocol.workflow import Workflow
 
@@ -23,7 +23,7 @@ _newer_declared = attrgetter(*NEWER_OPTIONS.keys() - {"queue"})  # a workflow's 
 
 def format_of_start(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> int:
     """Return the format that keeps a new run from workers that would misread its input or ignore an option."""
-    format = format_of(data) if has_annex(data) else FIRST_FORMAT
+    format = format_of(data) if has_metadata(data) else FIRST_FORMAT
     has_newer_option = any(_newer_given(options) + _newer_declared(workflow.options))
     if has_newer_option or workflow._keep_ms is not None:
         return max(format, STABLE_REPLAY)

@@ -64,7 +64,7 @@ class Checkpoints:
         # Not through the attempt's buffer: a failed write there would cut the step off.
         with suppress(EngineClosedError):
             claim.owner.writer.put(FunctionOperation(put, done, is_pure=True))
-        self._journal.out.end_group()
+        self._journal.write_buffer.end_group()
 
     def _mark_run(self) -> None:
         """Tell later passes to look for checkpoints. After a crash, a new record also shows that the run advances."""
@@ -83,7 +83,7 @@ class Checkpoints:
 def delete_stored(journal: Journal, step_key: str | None) -> None:
     """Delete the stored checkpoints of a step, or with None all of the run."""
     run, epoch = journal.claim.key, journal.claim.epoch
-    journal.out.transact_aside(lambda transaction: delete_checkpoints(transaction, run, epoch, step_key))
+    journal.write_buffer.transact_aside(lambda transaction: delete_checkpoints(transaction, run, epoch, step_key))
 
 
 def delete_leftovers(journal: Journal) -> None:

@@ -76,7 +76,7 @@ class StepParts:
 
     def __init__(self, journal: Journal, name: str, position: str, attempt: int) -> None:
         self.journal = journal
-        self.run, self.out, self.chapter = journal.claim, journal.out, journal.history.chapter
+        self.run, self.write_buffer, self.chapter = journal.claim, journal.write_buffer, journal.history.chapter
         self.name, self.position, self.attempt = name, position, attempt
         self.is_kept = self.run.workflow._keeps_stream
         self._lock = threading.Lock()
@@ -299,7 +299,7 @@ class LiveParts:
                 batch.deletions.append(Deletion(row.run, row.position, delete_through))
         if step.is_kept and (kept or is_over):
             self._keep(step, [*kept, (1, None)] if is_over else kept)
-        step.out.end_group()
+        step.write_buffer.end_group()
 
     def _keep(self, step: StepParts, counts_and_data: list[tuple[int, str | None]]) -> None:
         """Store segments in order with the run's records, so that no step has an outcome without its parts."""
@@ -319,7 +319,7 @@ class LiveParts:
 
         if not run.is_over:
             write = partial(kept_parts.append, key=run.key, epoch=run.epoch, segments=segments, compacts=compacts)
-            step.out.transact(write, done)
+            step.write_buffer.transact(write, done)
 
     def _row(self, step: StepParts, before: int, parts: int, data: str | None) -> Row:
         run = step.run
@@ -357,7 +357,7 @@ class LiveParts:
         self._batch = None  # the previous batch may be queued before the outcomes
         ended, self.ended = self.ended, {}
         for step in ended.values():
-            step.out.end_group()
+            step.write_buffer.end_group()
             row = self._row(step, step.sent, 1, None)
             self._next_batch().rows.append(row)
             self._schedule_deletion(step, row)

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._foundation.exit import STOP_NOTICE_S
-from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.gate import StartBarrier
 from osprotocol._runtime.core.pools.slots import Slots
 
 if TYPE_CHECKING:
@@ -117,12 +117,12 @@ class StepProcesses:
         if self.is_sure_of_no_sigterm():
             session.process.terminate()
 
-    async def stop_steps_of(self, gates: Iterable[Gate], timeout_s: float | None = None) -> None:
+    async def stop_steps_of(self, gates: Iterable[StartBarrier], timeout_s: float | None = None) -> None:
         """Let the process steps of runs clean up. The runs begin nothing more, and the caller must make them leave."""
         ends = []
-        for gate in gates:
-            for session in self._sessions_of(gate.scheduler.branches):
-                gate.hold("shutdown")
+        for barrier in gates:
+            for session in self._sessions_of(barrier.scheduler.branches):
+                barrier.hold("shutdown")
                 session.withhold()
                 ends.append(asyncio.wrap_future(session.process.ended))
         if ends:

@@ -350,7 +350,7 @@ class RunningStep(CurrentStep):
     def _report_to_run(self) -> None:
         self._is_reporting = False
         if self.progress is not None and not self._is_over:
-            self.journal.residence.track_progress().step_reported(self.progress)
+            self.journal.eviction.track_progress().step_reported(self.progress)
 
     def log(self, message: str = _compat.MISSING, /, **fields: Any) -> None:
         if message is _compat.MISSING:
@@ -419,7 +419,7 @@ class RunningStep(CurrentStep):
     def describe(self) -> RunningCall:
         """Return what lets changed code recognize the call if it is interrupted."""
         digest = self._described.entry(STEPS_RUNNING).digest
-        return RunningCall(self.position, self.name, digest, self._described.key, self.run.workflow._edition)
+        return RunningCall(self.position, self.name, digest, self._described.key, self.run.workflow._source_version)
 
     @property
     def has_timeout(self) -> bool:
@@ -497,7 +497,7 @@ class RunningSteps:
                 by_run.setdefault(step.run, []).append(step)
         for own in by_run.values():
             for first in range(0, len(own), _STEPS_PER_EVENT):
-                own[0].journal.out.send(_report(own[first : first + _STEPS_PER_EVENT]))
+                own[0].journal.write_buffer.send(_report(own[first : first + _STEPS_PER_EVENT]))
 
     def _on_timer(self) -> None:
         """Store how far the steps have got, in one commit for all runs."""
@@ -540,7 +540,7 @@ def _report(steps: list[RunningStep]) -> c.Record:
     for step in steps:
         step.recorded_progress = step.progress
     entry = c.Entry(STEPS_RUNNING, digest=digest, value=encode({"steps": [step.facts for step in steps]}))
-    return c.Record(steps[0].run.epoch, (entry,), steps[0].journal.out.retrying)
+    return c.Record(steps[0].run.epoch, (entry,), steps[0].journal.write_buffer.retrying)
 
 
 def _record(transaction: Transaction, commands: list[tuple[int, c.Record]]) -> None:

@@ -32,29 +32,31 @@ class RunCall(OperationCall):
     """A call that starts a run of a workflow with the input `data`.
 
     Attributes:
-        draws: the checksum of the draws that its caller has seen.
+        generated_values: the checksum of the draws that its caller has seen.
     """
 
-    __slots__ = ("_names", "attempt", "data", "draws", "position", "workflow")
+    __slots__ = ("_names", "attempt", "data", "generated_values", "position", "workflow")
 
     def __init__(
         self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes, start_key: str | None = None
     ) -> None:
         super().__init__("child", workflow.name, child_digest(workflow, data, start_key))
         self.attempt, self.position, self.workflow, self.data = attempt, position, workflow, data
-        self.draws = ""
+        self.generated_values = ""
         self._names: dict[str, Passing] | None = None
-        attempt.out.require_format_of(data)
+        attempt.write_buffer.require_format_of(data)
 
-    def note_draws(self) -> None:
-        """Set `draws`. Its records are written later, outside the task that has seen them."""
-        self.draws = self.attempt.caller.draws_checksum
+    def note_generated_values(self) -> None:
+        """Set `generated_values`. Its records are written later, outside the task that has seen them."""
+        self.generated_values = self.attempt.caller.generated_values_checksum
 
     def stored_digest(self, *, lost_race: bool = False) -> str:
         """Return its digest and details, which name the arguments of a task."""
         if self._names is None and self.workflow._is_task:
             self._names = input_names(self.data)
-        return with_details(self.digest, CallDetails(self._names, lost_race=lost_race, draws=self.draws))
+        return with_details(
+            self.digest, CallDetails(self._names, lost_race=lost_race, generated_values=self.generated_values)
+        )
 
     @property
     def step(self) -> StepDefinition | None:
@@ -74,7 +76,7 @@ class RunCall(OperationCall):
         return differs_by_defaults(self.workflow, self.data, recorded, None if stored is None else stored[0])
 
     def has_unstable_digest(self) -> bool:
-        return type(self.data) is Reordered or Arguments(*self.workflow.parameters.load(self.data)).is_restated
+        return type(self.data) is Reordered or Arguments(*self.workflow.parameters.load(self.data)).has_legacy_digest
 
     def show(self) -> dict[str, Any]:
         return {"input": decode(self.data)}
@@ -88,7 +90,7 @@ class RunCall(OperationCall):
     def start_command(self) -> c.Start:
         """Return the command that starts the run, in the trace of the code that calls it."""
         if self._had_other_digest():
-            self.attempt.out.require_format(SAFE_RECOVERY)
+            self.attempt.write_buffer.require_format(SAFE_RECOVERY)
         state = self.attempt.claim.state
         start = self.attempt.worker.start_command(self.workflow, self.data, self.workflow.run_options)
         return start if state.trace_context is None else start._replace(trace_context=under(parent_here(state)))

@@ -115,7 +115,9 @@ class _ChildCall(RunCall):
         if held is not None and self.position in attempt.scheduler.answers and self.branch.has_lost:
             entry = self.entry("child.completed", lost_outcome(self.id))
             until = held.at + attempt.cancellation.clock.period_us
-            attempt.agenda.add_timer(until, attempt.claim.state.paused_us, held.number, self.branch, self.wait, entry)
+            attempt.outcome_queue.add_timer(
+                until, attempt.claim.state.paused_us, held.number, self.branch, self.wait, entry
+            )
 
     def _finish_with_item(self, outcome: str | None) -> None:
         """Deliver an outcome that may be a failure, which then names its item."""
@@ -135,14 +137,14 @@ class _ChildCall(RunCall):
                 moment = Moment(event.at, event.number)
             else:  # it ended during an earlier attempt, or the event has not reached this process yet
                 moment = Moment(attempt.worker.clock.now(), attempt.claim.seen + 1)
-            attempt.agenda.add(moment, self.branch, self.wait, self.entry("child.completed", outcome), outcome)
+            attempt.outcome_queue.add(moment, self.branch, self.wait, self.entry("child.completed", outcome), outcome)
 
     def _is_cancelled_with_parent(self, outcome: str) -> bool:
         """Return whether the child run was cancelled with its parent, whose code then gets the cancel instead.
 
         A queued child run ends in the commit that cancels its parent.
         """
-        return self.attempt.gate.is_cancel_pending and decode(outcome)["status"] == "cancelled"
+        return self.attempt.barrier.is_cancel_pending and decode(outcome)["status"] == "cancelled"
 
     def withdraw(self) -> None:
         """Cancel the child run, whose outcome is no longer needed."""
@@ -155,7 +157,7 @@ class _ChildCall(RunCall):
             if child is not None:
                 transaction.apply(child.key, cancel)
 
-        attempt.out.transact(begin, lambda operation: None)
+        attempt.write_buffer.transact(begin, lambda operation: None)
         self._limit_wait()
 
     def use_previous_outcome(self, run_id: str, error: InvalidTransitionError) -> None:
@@ -235,7 +237,7 @@ def _check_new_start(child: _ChildCall, losses: Collection[Loss]) -> None:
 async def _ask_if_in_doubt(child: _ChildCall) -> c.Entry | None:
     """Return the outcome that a person chooses for a call that may repeat an earlier one; None to start the run."""
     attempt = child.attempt
-    may_repeat = attempt.history.retry_event or attempt.matcher.lent
+    may_repeat = attempt.history.retry_event or attempt.matcher.provisional
     if not may_repeat:
         return None
     outcome_with = partial(with_last_field, '{"runId":"","status":"completed","error":null,"result":')
@@ -268,7 +270,7 @@ async def _start_or_adopt(child: _ChildCall, earlier: Recorded | None) -> None:
     """Give the call its run, and listen for the end of that. The run of an `earlier` record may have ended."""
     attempt = child.attempt
     child.wait = Wait()
-    child.note_draws()
+    child.note_generated_values()
     previous = None if earlier is None else await _find_previous(child, child.branch, earlier)
     if not child.id:
         _start(child, previous)
@@ -276,7 +278,7 @@ async def _start_or_adopt(child: _ChildCall, earlier: Recorded | None) -> None:
     attempt.cancellation.set_draining(child.position, child)
     if earlier is not None:
         if child.branch.has_lost:
-            attempt.agenda.withdraw(child.branch, child.wait)
+            attempt.outcome_queue.withdraw(child.branch, child.wait)
         child.ended({})
 
 
@@ -315,7 +317,7 @@ async def _drop_withdrawn(child: _ChildCall) -> None:
         was_stopped_by_failure = _is_withdrawn(ended) and not reusable.details.lost_race
         if was_stopped_by_failure:
             await attempt.pass_boundary(child.branch, durable=False)
-            await attempt.agenda.await_old_turn(child.branch, ended)
+            await attempt.outcome_queue.await_old_turn(child.branch, ended)
             attempt.history.reusable.take(child.position, "child", reusable.name, reusable.digest)
 
 
@@ -377,7 +379,7 @@ def _start(child: _ChildCall, previous: Previous | None) -> None:
             attempt.pump()
 
     # Until the commit, it is unknown whether a child run exists that can wake this run.
-    attempt.out.transact(begin, attempt.scheduler.expect(on_started, is_busy=True, for_outcome=False))
+    attempt.write_buffer.transact(begin, attempt.scheduler.expect(on_started, is_busy=True, for_outcome=False))
     attempt.worker.remember_options(start.id, child.workflow.run_options)
 
 

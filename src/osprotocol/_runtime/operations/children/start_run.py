@@ -39,7 +39,7 @@ class _StartCall(RunCall):
         self.key_digest = "" if key is None else digest(encode(key).encode())[:_KEY_CHARACTERS]
         super().__init__(attempt, position, workflow, data, self.key_digest)
         self.kind, self.name = "step", START_STEP + self.name
-        self.note_draws()
+        self.note_generated_values()
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         if recorded.digest == self.digest:
@@ -91,7 +91,7 @@ async def start_run(
         return call.result_of(recorded.completed)
     if recorded is None:
         workflow.output.check()
-        if (attempt.history.retry_event or attempt.matcher.lent) and (
+        if (attempt.history.retry_event or attempt.matcher.provisional) and (
             chosen := await ask_before_start(attempt, branch, call, Codec(str, "the id of a run"), str)
         ):
             return call.result_of(chosen)
@@ -128,7 +128,7 @@ async def _commit(call: _StartCall, branch: Branch) -> c.Entry:
         else:
             attempt.scheduler.resolve(wait, operation.result)
 
-    attempt.residence.activate()
-    attempt.out.transact(begin, on_committed)
+    attempt.eviction.activate()
+    attempt.write_buffer.transact(begin, on_committed)
     outcome: c.Entry = await attempt.scheduler.wait_on(branch, wait, is_busy=True)
     return outcome

@@ -70,8 +70,8 @@ class FanOut(BranchGroup):
             self._branches.clear()
             self._waiting.clear()
             self._wait = None
-            if attempt.caller.draws is not None:
-                attempt.caller.draws.join(position)
+            if attempt.caller.generated_values is not None:
+                attempt.caller.generated_values.join(position)
         if self._is_interrupted and not self.is_stopped and branch.is_stopped and branch.may_clean_up:
             raise BranchStopped
         if self.failure is not None:
@@ -145,7 +145,7 @@ class FanOut(BranchGroup):
 
     def _on_error(self, branch: Branch, error: BaseException) -> None:
         attempt = self._attempt
-        if self._is_closed or attempt.gate.is_cancel_held_back:
+        if self._is_closed or attempt.barrier.is_cancel_held_back:
             attempt.cancellation.note_error(error)  # the group raises the run's cancel instead
         stops = isinstance(error, ChapterEnded) or (self.stops and not isinstance(error, asyncio.CancelledError))
         if stops and self._is_closed and attempt.cancellation.lets_others_clean_up():
@@ -213,7 +213,7 @@ class FinishingMap(Map):
     def _on_error(self, branch: Branch, error: BaseException) -> None:
         if isinstance(error, ChildFailedError) and error._cancel_reason:
             # An older worker would omit the reason, and the code may pass the error's text to a step.
-            self._attempt.out.require_format(STOPPED_WORK)
+            self._attempt.write_buffer.require_format(STOPPED_WORK)
         super()._on_error(branch, error)
 
 

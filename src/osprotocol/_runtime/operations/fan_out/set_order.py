@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from osprotocol._runtime.calls.compare import Difference, Likeness
+from osprotocol._runtime.calls.compare import Difference, MatchResult
 from osprotocol._runtime.calls.describe import Arguments, arguments_digest, child_digest, old_child_digest, unpacked
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
@@ -14,7 +14,7 @@ from osprotocol._runtime.operations.children.run_call import has_input
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.fingerprints import Fingerprint, format_fingerprint
-from osprotocol._values.annex import without_annex
+from osprotocol._values.annex import without_metadata
 from osprotocol.errors import InvalidOptionError, InvalidValueError
 from osprotocol.workflow import step_definition
 
@@ -24,12 +24,12 @@ class _Item(NamedTuple):
 
     Attributes:
         digests: those that a record of it may have, the current form first.
-        likeness: compares it with any other record.
+        match_result: compares it with any other record.
         is_visible: an item that looks the same would behave the same.
     """
 
     digests: tuple[str, ...]
-    likeness: Callable[[Recorded], Likeness]
+    match_result: Callable[[Recorded], MatchResult]
     is_visible: bool = True
 
 
@@ -73,10 +73,10 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
 
 def _closest(attempt: Attempt, recorded: Recorded, items: dict[int, _Item], number: int) -> int | None:
     """Return the item that best matches a record, although types or attributes have changed; None if none matches."""
-    likeness = {index: item.likeness(recorded) for index, item in items.items()}
-    highest = max(likeness.values())
-    best = [index for index in items if likeness[index] is highest]
-    if highest is Likeness.OTHER:
+    match_result = {index: item.match_result(recorded) for index, item in items.items()}
+    highest = max(match_result.values())
+    best = [index for index in items if match_result[index] is highest]
+    if highest is MatchResult.OTHER:
         return None
     if len(best) == 1:
         return best[0]
@@ -92,13 +92,13 @@ def _step_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
     identity = attempt.caller.identify(step_definition(function), Arguments(args, kwargs))
     arguments = identity.arguments
 
-    def likeness(recorded: Recorded) -> Likeness:
+    def match_result(recorded: Recorded) -> MatchResult:
         fits = recorded.digest is None or arguments.differing(recorded.fingerprint) is None
-        return max(Likeness.CHANGED, identity.likeness(recorded, in_place=True)) if fits else Likeness.OTHER
+        return max(MatchResult.CHANGED, identity.match_result(recorded, in_place=True)) if fits else MatchResult.OTHER
 
     old = arguments.old_digests if attempt.history.recorded else ()
     old_with_parts = (format_fingerprint(Fingerprint(digest, identity.fingerprint.parts)) for digest in old)
-    return _Item((identity.digest, *old, *old_with_parts), likeness, identity.is_visible)
+    return _Item((identity.digest, *old, *old_with_parts), match_result, identity.is_visible)
 
 
 def _child_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
@@ -106,6 +106,8 @@ def _child_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item
     try:
         data = workflow.parameters.dump_with_losses(args, kwargs)[0]  # its branch reports them
     except InvalidValueError:  # its branch fails with this error
-        return _Item((arguments_digest((value,), {}),), lambda _: Likeness.OTHER)
-    digests = child_digest(workflow, data), old_child_digest(data), first_release.child_digest(without_annex(data))
-    return _Item(digests, lambda one: Likeness.SAME if has_input(attempt, one, workflow, data) else Likeness.OTHER)
+        return _Item((arguments_digest((value,), {}),), lambda _: MatchResult.OTHER)
+    digests = child_digest(workflow, data), old_child_digest(data), first_release.child_digest(without_metadata(data))
+    return _Item(
+        digests, lambda one: MatchResult.SAME if has_input(attempt, one, workflow, data) else MatchResult.OTHER
+    )

@@ -13,7 +13,7 @@ from osprotocol._runtime.operations.requests.inputs import require_format_of_ans
 from osprotocol._runtime.operations.requests.wait import RequestWait
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.annex import annex_of_field
+from osprotocol._values.annex import metadata_of_field
 from osprotocol._values.json import decode, encode
 from osprotocol._values.redaction import ALL_SECRET, with_mark
 from osprotocol._values.serialization.codec import Codec
@@ -58,7 +58,7 @@ class OutcomeRequest(RequestWait):
         try:
             choice: Choice = await self.outcome(is_opened=is_opened)
         except BranchStopped:
-            self.attempt.out.send(c.Withdraw(self.attempt.claim.epoch, self.position))
+            self.attempt.write_buffer.send(c.Withdraw(self.attempt.claim.epoch, self.position))
             raise
         return choice
 
@@ -75,8 +75,8 @@ class OutcomeRequest(RequestWait):
         try:
             choice = self._choice_in(request)
         except InvalidValueError as error:
-            self.attempt.residence.activate()
-            self.attempt.out.send(c.RefuseAnswer(self.attempt.claim.epoch, request.id, str(error)))
+            self.attempt.eviction.activate()
+            self.attempt.write_buffer.send(c.RefuseAnswer(self.attempt.claim.epoch, request.id, str(error)))
         else:
             self.deliver(request, choice)
 
@@ -87,7 +87,7 @@ class OutcomeRequest(RequestWait):
             return AcceptedRecord(decode(request.payload)["accept"]["digest"])
         if action != "skip":
             return None
-        text = encode(answer["value"]) + annex_of_field(request.answer or "", "value")
+        text = encode(answer["value"]) + metadata_of_field(request.answer or "", "value")
         loaded = self._result.load(text)
         if self._secrets:
             text = marked(text, loaded, self._secrets)

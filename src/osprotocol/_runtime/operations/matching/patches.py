@@ -72,7 +72,7 @@ class Patch:
         if (position, self._name) in history.patches:
             return _Evidence.NEW_CODE
         if history.crashes and attempt.crashes_at(position):
-            attempt.out.require_format(SAFE_RECOVERY)
+            attempt.write_buffer.require_format(SAFE_RECOVERY)
             attempt.journal.mark(position, OldCode(self._name))
         if history.markers.has(position, OldCode(self._name)) or history.has_passed(position):
             return _Evidence.OLD_CODE

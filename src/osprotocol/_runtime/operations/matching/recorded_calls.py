@@ -63,7 +63,7 @@ def _settle_conflict(attempt: Attempt, call: OperationCall, conflict: Conflict) 
     recorded = conflict.recorded
     if _may_replace_now(attempt, conflict):
         if recorded.is_interrupted:
-            attempt.out.require_format(SAFE_RECOVERY)
+            attempt.write_buffer.require_format(SAFE_RECOVERY)
         attempt.matcher.replace(recorded.position)
         return None
     difference = difference_of(conflict, call, attempt.caller, partial(fetch_now, attempt))
@@ -71,7 +71,7 @@ def _settle_conflict(attempt: Attempt, call: OperationCall, conflict: Conflict) 
         attempt.stop_for_mismatch(difference)
         raise Unwind
     attempt.journal.record(c.Entry(ACCEPTED, recorded.position, call.name, call.digest))
-    return attempt.matcher.lend(recorded)
+    return attempt.matcher.match_provisionally(recorded)
 
 
 def _may_replace_now(attempt: Attempt, conflict: Conflict) -> bool:
@@ -128,7 +128,7 @@ async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: O
         return None  # the step that it approved would be executed a second time
     found = attempt.matcher.take_moved_answer(position, call) if call.kind == "request" else None
     if found is not None:
-        attempt.out.require_format(STABLE_REPLAY)
+        attempt.write_buffer.require_format(STABLE_REPLAY)
     if found := found or attempt.matcher.take_reusable(position, call):
         await record_reused(attempt, branch, position, found)
     return found
@@ -136,8 +136,8 @@ async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: O
 
 async def record_reused(attempt: Attempt, branch: Branch, position: str, reused: Recorded) -> None:
     """Record the outcome of a reused record at a position, if it has one."""
-    if attempt.caller.draws is not None:
-        attempt.caller.draws.note_reuse(position, reused)
+    if attempt.caller.generated_values is not None:
+        attempt.caller.generated_values.note_reuse(position, reused)
     if reused.completed is None:
         return
     _note_reuse(attempt, position, reused)
@@ -149,7 +149,7 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
     if reused.details.lost_race and not branch.is_stopped and branch.hold_back():
         with suppress(BranchStopped):  # it loses again, even against a sleep that begins anew
             await attempt.scheduler.wait_on(branch, Wait())
-    await attempt.agenda.await_old_turn(branch, last)
+    await attempt.outcome_queue.await_old_turn(branch, last)
     await attempt.journal.conclude(branch, entry)
 
 

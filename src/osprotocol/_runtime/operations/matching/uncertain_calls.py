@@ -23,10 +23,10 @@ _ROUNDS = 25
 """A branch or a task gets from one reused outcome to the next within so many iterations of the event loop."""
 
 
-async def find_doubt(attempt: Attempt, branch: Branch, call: OperationCall) -> Match | None:
+async def find_uncertain_match(attempt: Attempt, branch: Branch, call: OperationCall) -> Match | None:
     """Return the unclaimed record that a new call may repeat although their arguments differ."""
-    if lent := attempt.matcher.take_lent(call):
-        return lent
+    if provisional := attempt.matcher.take_provisional(call):
+        return provisional
     if cut_off := attempt.matcher.find_cut_off(branch.position, call):
         return cut_off
     found = await _unclaimed_suspects(attempt, branch, call)
@@ -105,14 +105,18 @@ async def ask_before_start(
     position = branch.position
     known = attempt.history.recorded.get(position)
     is_asked = known is not None and known.is_attention
-    doubt = await find_doubt(attempt, branch, call) if attempt.history.reusable or attempt.matcher.lent else None
+    doubt = (
+        await find_uncertain_match(attempt, branch, call)
+        if attempt.history.reusable or attempt.matcher.provisional
+        else None
+    )
     request = await request_after_rollback(attempt, branch, call)
     if doubt is not None:
         request = uncertain_call_request(doubt, position, call.name)
     if request is None and not is_asked:
         return None
     await attempt.pass_boundary(branch, durable=False)
-    attempt.out.require_format(STABLE_REPLAY)
+    attempt.write_buffer.require_format(STABLE_REPLAY)
     prompt, payload = request or (call.description, {})
     choice = await OutcomeRequest(attempt, branch, position, prompt, payload, result).ask(is_opened=is_asked)
     if choice is None:

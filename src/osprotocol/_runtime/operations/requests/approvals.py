@@ -33,7 +33,7 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._store import decisions
 from osprotocol._store.transaction import Transaction
 from osprotocol._text.changes import conversions_between, summary
-from osprotocol._values.annex import annex_for, annex_of, notes_in, without_annex
+from osprotocol._values.annex import metadata_for, metadata_of, notes_in, without_metadata
 from osprotocol._values.attachments import WithFiles
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.identity.sets import unsorted
@@ -76,7 +76,7 @@ class _ApprovalCall(RequestCall):
         super().__init__(attempt, position, (message, payload), rules, config)
 
     def as_in_0_1(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
-        return (self.text[0], self.shown and without_annex(self.shown), *rules[:5])
+        return (self.text[0], self.shown and without_metadata(self.shown), *rules[:5])
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         parts = super().differing(recorded)
@@ -102,7 +102,7 @@ class _ApprovalCall(RequestCall):
 
     def before_opening(self) -> None:
         if self.editable is not None and self.shown:
-            self.attempt.out.require_format(format_of(self.shown, encode(self.editable.schema)))
+            self.attempt.write_buffer.require_format(format_of(self.shown, encode(self.editable.schema)))
         if isinstance(self.shown, WithFiles):
             self.attempt.worker.writer.expect_large()
 
@@ -132,10 +132,10 @@ class _ApprovalCall(RequestCall):
             if self.editable.has_type:
                 self._warn_of_conversions(request, value)
         approval = approval_of(request_of(request, attempt.claim.id, attempt.claim.workflow.name))
-        annex = annex_of(payload_of(request))
+        metadata = metadata_of(payload_of(request))
         if self.editable is not None and self.editable.is_validated_twice:
-            annex = annex_for(notes_in(annex) | {_AS_GIVEN: True})
-        return approval.model_dump_json(by_alias=True, exclude_unset=True) + annex
+            metadata = metadata_for(notes_in(metadata) | {_AS_GIVEN: True})
+        return approval.model_dump_json(by_alias=True, exclude_unset=True) + metadata
 
     def _warn_of_conversions(self, request: RequestState, value: Any) -> None:
         """Warn if the type converted an edited value: through a default, a validator or an ignored field."""
@@ -151,7 +151,7 @@ class _ApprovalCall(RequestCall):
     def value(self, outcome: str) -> Any:
         """Return the approved value as its type. If the request was not editable then, that is the payload."""
         data = decode(outcome)
-        payload = encode(data["value"]) + annex_of(outcome) if "value" in data else self.shown
+        payload = encode(data["value"]) + metadata_of(outcome) if "value" in data else self.shown
         if self.editable is None:
             return None
         # Replay the value as the recording release delivered it: later steps were called with it.

@@ -72,10 +72,10 @@ class RequestCall(OperationCall):
 
     def stored_digest(self) -> str:
         """Return the digest for the journal: of the text, of its parts, and of the rules."""
-        if self.arguments.is_restated:
-            self.attempt.out.require_format(STABLE_REPLAY)
+        if self.arguments.has_legacy_digest:
+            self.attempt.write_buffer.require_format(STABLE_REPLAY)
         if self.config is not None and self.config._order_by_set:
-            self.attempt.out.require_format(SAFE_RECOVERY)
+            self.attempt.write_buffer.require_format(SAFE_RECOVERY)
         rules = arguments_digest(self.rules, {})
         return format_fingerprint(Fingerprint(self.arguments.digest, self.arguments.parts(), rules=rules))
 
@@ -137,7 +137,7 @@ class RequestCall(OperationCall):
     def withdraw(self) -> None:
         """Withdraw the request. An answer that arrived meanwhile is noted as unused."""
         command = c.Withdraw(self.attempt.claim.epoch, self.position)
-        self.attempt.out.transact(partial(decisions.withdraw, key=self.attempt.claim.key, command=command))
+        self.attempt.write_buffer.transact(partial(decisions.withdraw, key=self.attempt.claim.key, command=command))
 
     def on_branch_stopped(self, branch: Branch) -> None:
         """Withdraw the request of a stopped branch. If the chapter ends, keep it for the same call in the next."""
@@ -157,12 +157,12 @@ class RequestCall(OperationCall):
     def reopen(self, request: RequestState, problems: Iterable[tuple[str, str]]) -> None:
         """Reopen the request, because its answer passed the schema but the type rejects it."""
         reason = _wording.problem_list(problems)
-        self.attempt.residence.activate()
+        self.attempt.eviction.activate()
         self.reject_answer(request, c.RefuseAnswer(self.attempt.claim.epoch, request.id, reason))
 
     def reject_answer(self, request: RequestState, command: c.RefuseAnswer) -> None:
         """Reject the answer, so that the request can be answered again."""
-        self.attempt.out.send(command)
+        self.attempt.write_buffer.send(command)
 
     def is_settled_by(self, recorded: Recorded, request: RequestState) -> bool:
         """Return whether a request with other rules was decided before the code saw it, and the decision stands."""
@@ -331,4 +331,4 @@ def _note_answer_used(call: RequestCall) -> None:
         return
     recorded = attempt.history.recorded.get(call.position)
     if recorded is not None and recorded.begun is not None and may_be_unread(attempt.history, recorded):
-        attempt.out.transact(partial(decisions.note_used, request_id=recorded.request_id))
+        attempt.write_buffer.transact(partial(decisions.note_used, request_id=recorded.request_id))

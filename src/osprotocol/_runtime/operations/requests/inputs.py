@@ -32,7 +32,7 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.events import RUN
 from osprotocol._store import messages
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.annex import PROVENANCE, has_annex, notes_in
+from osprotocol._values.annex import PROVENANCE, has_metadata, notes_in
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, needs_loading, value_in, with_last_field
 from osprotocol._values.serialization.codec import Codec
@@ -49,10 +49,10 @@ _READ_AS = "readAs"
 
 def require_format_of_answer(attempt: Attempt, codec: Codec[Any], answer: str | bytes) -> None:
     """Keep the workers from a run that would read an answer as something else than this type has."""
-    attempt.out.require_format_of(answer)
+    attempt.write_buffer.require_format_of(answer)
     notes = notes_in(answer) if codec.has_classes and codec.prepare().members.rivals else {}
     if PROVENANCE in notes and codec.read_members(answer, notes)[1]:
-        attempt.out.require_format(SAFE_RECOVERY)
+        attempt.write_buffer.require_format(SAFE_RECOVERY)
 
 
 class _InputCall(RequestCall):
@@ -94,7 +94,7 @@ class _InputCall(RequestCall):
             self.reopen(request, error.problems)
             return None
         head = self.head_of_outcome()
-        if has_annex(data):
+        if has_metadata(data):
             require_format_of_answer(self.attempt, self.codec, data)
         if self.codec.has_classes:
             members = self.codec.prepare().members
@@ -182,13 +182,13 @@ class _MessageCall(_InputCall):
             if messages.stop_waiting(transaction, attempt.claim.key, command):
                 attempt.local(_MessageCursors).by_topic = {}
 
-        attempt.out.transact(stop)
+        attempt.write_buffer.transact(stop)
 
     def reject_answer(self, request: RequestState, command: c.RefuseAnswer) -> None:
         attempt = self.attempt
         # The next message may already be stored.
         done = attempt.scheduler.expect(lambda _: attempt.pump(), is_busy=False, for_outcome=True)
-        attempt.out.transact(
+        attempt.write_buffer.transact(
             lambda transaction: messages.skip_invalid(transaction, attempt.claim.key, request, command), done
         )
 
@@ -197,7 +197,7 @@ class _WaitForCall(_MessageCall):
     """One call of `ctx.wait_for_call`. Its outcome also has the number of the message, which the answer needs."""
 
     def before_opening(self) -> None:
-        self.attempt.out.require_format(STABLE_REPLAY)
+        self.attempt.write_buffer.require_format(STABLE_REPLAY)
 
     def head_of_outcome(self) -> str:
         number = decode(self.attempt.history.answered[self.position].value)["message"]

@@ -120,7 +120,7 @@ async def pass_rejections(attempt: Attempt, branch: Branch, effect: str, *, is_n
     while is_new and _undecided(attempt, unread):
         await attempt.pass_boundary(branch, durable=True)  # an open request holds the run, whichever branch has asked
         undecided = _undecided(attempt, unread)
-        if undecided and attempt.gate.is_cancel_held_back:
+        if undecided and attempt.barrier.is_cancel_held_back:
             await attempt.scheduler.wait_on(branch, StopWait())  # not even a `finally` block may go on with this call
         elif undecided:
             _ask(attempt, undecided, effect)
@@ -163,8 +163,8 @@ def _ask(attempt: Attempt, undecided: Sequence[UnreadRejection], effect: str) ->
         transaction.apply(claim.key, c.Record(claim.epoch, tuple(markers)))
         return markers
 
-    attempt.out.require_format(STABLE_REPLAY)
-    attempt.out.transact(open_request, partial(_on_asked, attempt))
+    attempt.write_buffer.require_format(STABLE_REPLAY)
+    attempt.write_buffer.transact(open_request, partial(_on_asked, attempt))
 
 
 def _on_asked(attempt: Attempt, operation: Operation) -> None:

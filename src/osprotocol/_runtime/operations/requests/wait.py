@@ -68,7 +68,7 @@ class RequestWait(ABC):
         self.attempt.scheduler.listen(self.position, None)
         moment = _moment_of(self.attempt, self.position, request)
         self.before_delivery(request, moment)
-        self.attempt.agenda.add(moment, self.branch, self._wait, entry, value)
+        self.attempt.outcome_queue.add(moment, self.branch, self._wait, entry, value)
 
     def before_delivery(self, request: RequestState, moment: Moment) -> None:  # noqa: B027 - it is optional
         """Note that the outcome of the closed request is about to be delivered."""
@@ -77,7 +77,7 @@ class RequestWait(ABC):
         # The commit may bring the outcome: a message may already be stored. Nothing would wake a parked rollback for
         # work that has ended just before it.
         done = self.attempt.scheduler.expect(self._on_opened, is_busy=self.branch.rolls_back, for_outcome=True)
-        self.attempt.out.transact(self.open, done)
+        self.attempt.write_buffer.transact(self.open, done)
 
     async def _find_existing(self) -> RequestState | None:
         request = newest_in_state(self.attempt.claim.state, self.position)

@@ -79,7 +79,7 @@ class UndoRequest(RequestWait):
         attempt = self.attempt
         await attempt.pass_boundary(self.branch, durable=False)
         attempt.claim.log("info", "the work that the rollback waited for has ended, so the rollback continues")
-        attempt.out.send(c.Withdraw(attempt.claim.epoch, self.position))
+        attempt.write_buffer.send(c.Withdraw(attempt.claim.epoch, self.position))
         await attempt.journal.conclude(self.branch, self._entry("retry"))
         return "retry"
 

@@ -189,15 +189,15 @@ class Rollback(BranchGroup):
 
     def _withdraw_waits(self) -> None:
         """Close the requests of halted code, and cancel its child runs."""
-        claim, out = self._attempt.claim, self._attempt.out
+        claim, write_buffer = self._attempt.claim, self._attempt.write_buffer
         for request in claim.state.requests:
             position = request.position or ""
             if request.is_open and position.startswith(self._block.body) and not is_undo_request(request):
-                out.send(c.Withdraw(claim.epoch, position))
+                write_buffer.send(c.Withdraw(claim.epoch, position))
         cancel = c.Cancel(f"run:{claim.id}", "the parent run is rolling back", following=True)
         for work in self._work.children_in(self._block):
             assert work.child is not None
-            out.transact(partial(_cancel_child, work.child, cancel))
+            write_buffer.transact(partial(_cancel_child, work.child, cancel))
 
     async def _await_end_of(self, find: Callable[[], Work | None]) -> None:
         """Wait until `find` finds no work, or a person says to continue."""
@@ -273,7 +273,7 @@ class _TimeLimit:
         if branch.step is not None:
             branch.withdraw_step()
         elif self._is_in_undo and wait is not None and wait.due_at and not wait.done():  # a retry delay
-            self._attempt.residence.activate()
+            self._attempt.eviction.activate()
             self._attempt.scheduler.throw(wait, Withdrawn())
         elif self._attempt.claim.state.open_requests:
             self._expire_in(self._attempt.cancellation.clock.period_us + _RECHECK_US)

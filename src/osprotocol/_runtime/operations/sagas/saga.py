@@ -85,7 +85,7 @@ class EmbeddedSaga(Saga):
         if attempt.history.has_passed(position) and attempt.stop_if_unclaimed("it has a new ctx.saga() before that"):
             raise Unwind  # before a record, over which repaired code would trip
         number = attempt.history.saga_branch_at(position)
-        attempt.out.require_format(SAGAS)
+        attempt.write_buffer.require_format(SAGAS)
         attempt.journal.record(c.Entry(STARTED, position, SAGA, value=encode({"branch": number})))
         return number
 
@@ -101,9 +101,9 @@ class EmbeddedSaga(Saga):
         position = after(branch.position)
         if position in attempt.history.recorded:
             return
-        attempt.gate.update()  # the timeout may have passed since the last commit
+        attempt.barrier.update()  # the timeout may have passed since the last commit
         is_stopped = branch.is_stopped and not self._was_stopped
-        if is_stopped or self._supervisor.is_being_undone(position) or not _ENDING.isdisjoint(attempt.gate.holds):
+        if is_stopped or self._supervisor.is_being_undone(position) or not _ENDING.isdisjoint(attempt.barrier.holds):
             await ContextOperation(attempt, "ctx.saga", _wait_at_edge)
 
     # -------------------------------------------------------------- registering
@@ -195,7 +195,7 @@ class EmbeddedSaga(Saga):
     def _may_miss_cancel(self, block: Block) -> bool:
         """Return whether a cancel that this worker has yet to hear of would make a difference to the block."""
         attempt = self._attempt
-        if not block.undos or attempt.claim.state.cancel == "cancelling" or "check" in attempt.gate.holds:
+        if not block.undos or attempt.claim.state.cancel == "cancelling" or "check" in attempt.barrier.holds:
             return False
         # A block that has awaited nothing has done nothing. Waiting would let others get ahead, unlike in a replay.
         return self._has_yielded or attempt.scheduler.runnable == 1
@@ -221,7 +221,7 @@ class EmbeddedSaga(Saga):
                 scheduler.resolve(branch.wait)
 
         with scheduler.outcomes_held():
-            self._attempt.out.transact(record, on_committed)
+            self._attempt.write_buffer.transact(record, on_committed)
             while not verdicts:
                 try:
                     await scheduler.wait_on(branch, Wait())

@@ -124,7 +124,7 @@ class Supervisor:
             phase = "undoing" if self._rollbacks else "open"
         if phase != self._stored_phase and attempt.cursor.is_caught_up and not attempt.claim.is_over:
             self._stored_phase = phase
-            attempt.out.send(c.SetSaga(attempt.claim.epoch, phase))
+            attempt.write_buffer.send(c.SetSaga(attempt.claim.epoch, phase))
 
     # ------------------------------------------------------------------ halting
 
@@ -135,7 +135,7 @@ class Supervisor:
         attempt = self._attempt
         self._halted_by = cause
         self._stop_cleanup_clock()
-        attempt.gate.halt()
+        attempt.barrier.halt()
         branches = attempt.scheduler.branches.values()
         attempt.stop_steps(branch for branch in branches if branch.step is not None and not branch.rolls_back)
 
@@ -197,7 +197,7 @@ class Supervisor:
             return True
         waiting = [block for position, block in self._blocks.items() if position not in self._rollbacks]
         for block in reversed(waiting):
-            attempt.residence.activate()
+            attempt.eviction.activate()
             if self._halted_by in HALTING_CAUSES:
                 attempt.journal.record(self.roll_back(block, self._halted_by).first_record())
             else:

@@ -45,7 +45,7 @@ class UnfinishedWork:
     def steps_at(self, prefix: str) -> Iterator[Work]:
         """Yield the steps whose code still executes, and whose positions begin with a prefix."""
         attempt = self._attempt
-        if attempt.gate.is_halted:  # otherwise, the code has awaited them before it left its block
+        if attempt.barrier.is_halted:  # otherwise, the code has awaited them before it left its block
             for step in attempt.worker.running.of(attempt.claim.key):
                 if step.position.startswith(prefix):
                     yield Work(step.name, step.position, f"step {step.name!r}")
@@ -118,9 +118,9 @@ class UnfinishedWork:
         attempt, wait = self._attempt, Wait()
         period_us = attempt.cancellation.clock.period_us
         until = attempt.worker.clock.now() + period_us
-        attempt.agenda.add_timer(until, attempt.claim.state.paused_us, attempt.claim.seen + 1, branch, wait)
+        attempt.outcome_queue.add_timer(until, attempt.claim.state.paused_us, attempt.claim.seen + 1, branch, wait)
         with ExitStack() as afterward:
-            afterward.enter_context(attempt.residence.pinned())  # the next pass would begin the period again
+            afterward.enter_context(attempt.eviction.pinned())  # the next pass would begin the period again
             if is_step:  # a virtual clock stands still while the attempt is busy
                 afterward.callback(attempt.scheduler.expect(is_busy=True, for_outcome=False))
                 timer = attempt.worker.loop.call_later(period_us / US_PER_S, attempt.scheduler.resolve, wait)
@@ -146,7 +146,7 @@ class UnfinishedWork:
         """Resume the branches whose conditions hold, and return whether there were any."""
         ready = [wait for wait, condition in self._conditions.items() if not wait.done() and condition()]
         for wait in ready:
-            self._attempt.residence.activate()
+            self._attempt.eviction.activate()
             self._attempt.scheduler.resolve(wait)
         return bool(ready)
 

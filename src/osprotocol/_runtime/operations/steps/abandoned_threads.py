@@ -56,5 +56,5 @@ def report_thread(attempt: Attempt, step: StepRef, try_number: int, ended: async
     if claim.is_over:
         writer.put_quietly(note_start)
     else:
-        attempt.out.transact(note_start)
+        attempt.write_buffer.transact(note_start)
     ended.add_done_callback(lambda _: writer.put_quietly(note_end))

@@ -41,7 +41,9 @@ async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> Exception 
         if spent is None and parent is not None:
             spent = await find(attempt, branch, partial(_nearest_exhausted, parent), for_outcome=False)
         if spent is not None and not spent.is_final:
-            attempt.out.transact(partial(_request_budget, attempt), partial(_on_requested, attempt, rejections))
+            attempt.write_buffer.transact(
+                partial(_request_budget, attempt), partial(_on_requested, attempt, rejections)
+            )
         await attempt.pass_boundary(branch, durable=True)
         if rejections:
             return rejections[0]

@@ -16,7 +16,7 @@ from osprotocol._runtime.core.pools.checkpoints import Checkpoints
 from osprotocol._runtime.operations.steps.single_use import Bookmarks, Originals, iterators_of, register_iterators
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import CallDetails, with_details, with_names
-from osprotocol._values.annex import has_annex
+from osprotocol._values.annex import has_metadata
 from osprotocol._values.large import LARGE_BYTES
 from osprotocol.errors import StepTimedOutError
 from osprotocol.workflow import StepDefinition
@@ -49,19 +49,21 @@ class StepCall(DescribedStep):
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
         """Return one of its records."""
         lost_race = self.branch.group is not None and self.branch.is_beaten
-        if self.branch.twins or lost_race or self.caller.draws is not None:
-            twins = tuple(map(operator.call, self.branch.twins))
-            digest = with_details(self.digest, CallDetails(self.names, twins, lost_race, self.caller.draws_checksum))
+        if self.branch.identical_calls or lost_race or self.caller.generated_values is not None:
+            identical_calls = tuple(map(operator.call, self.branch.identical_calls))
+            digest = with_details(
+                self.digest, CallDetails(self.names, identical_calls, lost_race, self.caller.generated_values_checksum)
+            )
         else:
             digest = with_names(self.digest, self.names)
         return c.Entry(type, self.position, self.name, digest, started_at, value, None, self.title)
 
     def result_entry(self, data: bytes, started_at: int | None = None) -> c.Entry:
         """Return the record of a result. A large one is committed off the event loop."""
-        out = self.attempt.out
-        if has_annex(data):
-            out.require_format_of(data)
-        text = data.decode() if len(data) <= LARGE_BYTES else out.storable(data)
+        write_buffer = self.attempt.write_buffer
+        if has_metadata(data):
+            write_buffer.require_format_of(data)
+        text = data.decode() if len(data) <= LARGE_BYTES else write_buffer.storable(data)
         return self.entry("step.completed", text, started_at)
 
     def prepare_records(self, begun: Recorded | None) -> None:
@@ -70,9 +72,9 @@ class StepCall(DescribedStep):
             self.respell()
         self.complete()
         keeps_digest = begun is not None and not begun.is_interrupted
-        is_new_to_old_workers = self.identity is not None and self.identity.is_restated
+        is_new_to_old_workers = self.identity is not None and self.identity.has_legacy_digest
         if is_new_to_old_workers and not keeps_digest:
-            self.attempt.out.require_format(STABLE_REPLAY)
+            self.attempt.write_buffer.require_format(STABLE_REPLAY)
 
     def label(self, recorded: Recorded | None) -> None:
         """Set the key, digest and title for its records. A step that was begun before keeps its own."""
@@ -106,7 +108,7 @@ class StepCall(DescribedStep):
         if iterators_of(identity):
             register_iterators(self.attempt, self.name, self.position, identity)
             self.bookmarks = None if self.definition.options.retry is None else Bookmarks(identity)
-        is_watched = identity.surroundings.watched or identity.surroundings.objects
+        is_watched = identity.captured_state.watched or identity.captured_state.objects
         return Originals(identity) if is_watched and not self.branch.has_code_beside else None
 
     def arguments_for_try(self) -> CallArguments:
@@ -118,8 +120,8 @@ class StepCall(DescribedStep):
     def end_execution(self, originals: Originals | None) -> None:
         """After the last try, stop showing its failure on the run, and warn if it has changed those originals."""
         attempt = self.attempt
-        if attempt.out.retrying:
-            attempt.out.set_retrying(self.position, None)
+        if attempt.write_buffer.retrying:
+            attempt.write_buffer.set_retrying(self.position, None)
         if originals is not None and not attempt.claim.is_over:
             originals.warn_of_changes(attempt, self.branch, self.name)
 

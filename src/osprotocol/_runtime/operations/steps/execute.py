@@ -281,10 +281,10 @@ def _leave_to_next_worker(attempt: Attempt) -> None:
         Unwind: the run leaves this worker now.
     """
     if attempt.scheduler.busy:  # the run is parked when its other steps have ended
-        attempt.gate.hold("shutdown")
+        attempt.barrier.hold("shutdown")
         return
-    attempt.out.transact(attempt.claim.hand_over)  # the next worker executes the step again
-    attempt.residence.leave(None)
+    attempt.write_buffer.transact(attempt.claim.hand_over)  # the next worker executes the step again
+    attempt.eviction.leave(None)
     raise Unwind from None
 
 
@@ -313,10 +313,10 @@ async def _end_cancelled(call: StepCall, outcome: c.Entry) -> NoReturn:
     Raises:
         CancelledError: always.
     """
-    call.attempt.out.record_late(outcome)
+    call.attempt.write_buffer.record_late(outcome)
     # A cancel that is still pending has reached the step, so `Try` must not take back one that the function caught.
     has_caught_cancel = call.branch.uncancel()
-    if not has_caught_cancel and "spreading" in call.attempt.gate.holds:
+    if not has_caught_cancel and "spreading" in call.attempt.barrier.holds:
         # The cancel is on its way through hosted code, which must not get it twice.
-        await call.attempt.scheduler.wait_on(call.branch, call.attempt.gate.enqueue())
+        await call.attempt.scheduler.wait_on(call.branch, call.attempt.barrier.enqueue())
     raise asyncio.CancelledError(call.attempt.claim.state.cancel_reason or "cancelled")

@@ -81,7 +81,7 @@ class LimitedTries:
             if not begins:
                 self._release()
             if self._may_be_queued and not self._attempt.claim.is_over:
-                self._attempt.worker.step_limits.leave(self._attempt.out, position)
+                self._attempt.worker.step_limits.leave(self._attempt.write_buffer, position)
 
     async def take_slot(self) -> bool:
         """Ask the store, and return whether the try may begin now. If not, call `wait_for_turn`."""
@@ -94,14 +94,14 @@ class LimitedTries:
             await self._take_process()
         self._may_be_queued = self._must_wait = True  # first: the turn may come in the same commit as the answer
         self._slot = attempt.worker.step_limits.ask(
-            attempt.out, self._wanted, partial(attempt.scheduler.resolve, answer)
+            attempt.write_buffer, self._wanted, partial(attempt.scheduler.resolve, answer)
         )
         if not await attempt.scheduler.wait_on(branch, answer, is_busy=True):
             self._slot = None
             return False
         self._may_be_queued = self._must_wait = False
         self._give_up_place()
-        return not attempt.gate.is_blocked(branch)
+        return not attempt.barrier.is_blocked(branch)
 
     async def _take_process(self) -> None:
         from osprotocol._runtime.operations.steps.loaded_process import LoadedProcess  # most workers never need it
@@ -123,16 +123,16 @@ class LimitedTries:
                 self._has_place, self._needs_place = True, False
             else:
                 await self._wait_until_woken(until)
-        if attempt.gate.is_blocked(branch):  # perhaps for good, as in code that a rollback has halted
+        if attempt.barrier.is_blocked(branch):  # perhaps for good, as in code that a rollback has halted
             self._give_up_place()
             if self._may_be_queued:
-                attempt.worker.step_limits.step_aside(attempt.out, self._call.position)
+                attempt.worker.step_limits.step_aside(attempt.write_buffer, self._call.position)
 
     async def _wait_until_woken(self, until: int | None) -> None:
         attempt, branch = self._attempt, self._call.branch
         wait = self._wait = Wait()
         if until is not None:
-            attempt.agenda.add_timer(until, attempt.claim.state.paused_us, attempt.claim.seen + 1, branch, wait)
+            attempt.outcome_queue.add_timer(until, attempt.claim.state.paused_us, attempt.claim.seen + 1, branch, wait)
         try:
             await attempt.scheduler.outcome(branch, self._call.position, wait)
         finally:
@@ -142,7 +142,7 @@ class LimitedTries:
         attempt, wait = self._attempt, self._wait
         self._wait, self._must_wait = None, False
         if wait is not None:
-            attempt.agenda.add(
+            attempt.outcome_queue.add(
                 Moment(attempt.worker.clock.now(), attempt.claim.seen), self._call.branch, wait, None, None
             )
 
@@ -197,4 +197,4 @@ def leave_earlier_queue(call: StepCall, *, has_lost_limit: bool = False) -> None
     """Take a call out of the queue in which an earlier pass may have left it."""
     attempt = call.attempt
     if _was_queued(call) and not attempt.claim.is_over:
-        attempt.worker.step_limits.leave(attempt.out, call.position, has_lost_limit=has_lost_limit)
+        attempt.worker.step_limits.leave(attempt.write_buffer, call.position, has_lost_limit=has_lost_limit)

@@ -126,13 +126,13 @@ def _retrying(call: StepCall, failed_at: int, data: dict[str, Any]) -> Iterator[
     """Show a failure on the run during the delay in this block and the next try, unless the step is stopped."""
     attempt, shown = call.attempt, {"attempt": data["attempt"], "error": data["error"]}
     failed = c.FailedTry(failed_at, data["until"] - data["paused"], call.name, shown)
-    attempt.out.set_retrying(call.position, failed)
+    attempt.write_buffer.set_retrying(call.position, failed)
     try:
         yield
     finally:
-        attempt.out.set_retrying(call.position, None)
+        attempt.write_buffer.set_retrying(call.position, None)
     now = attempt.worker.clock.now()
-    attempt.out.set_retrying(call.position, failed._replace(until=now - attempt.claim.state.paused_us))
+    attempt.write_buffer.set_retrying(call.position, failed._replace(until=now - attempt.claim.state.paused_us))
 
 
 async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None:
@@ -142,7 +142,7 @@ async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None
     if call.branch.race is None and until + attempt.claim.state.paused_us - paused_us <= attempt.worker.clock.now():
         return
     wait = Wait()
-    attempt.agenda.add_timer(until, paused_us, event, call.branch, wait, is_retry=True)
+    attempt.outcome_queue.add_timer(until, paused_us, event, call.branch, wait, is_retry=True)
     if attempt.cancellation.is_cleaning_up:
         attempt.cancellation.clock.exclude_retry_delay(wait.due_at)
     if call.branch.group is not None:

@@ -7,12 +7,16 @@ from typing import Any, NamedTuple
 from osprotocol._introspection.cleanup import application_frames, is_before_handler
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.calls.compare import Likeness, Match, uncertain_call_request
+from osprotocol._runtime.calls.compare import Match, MatchResult, uncertain_call_request
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.pools.parts import StepParts
 from osprotocol._runtime.operations.matching.outcome_requests import AcceptedRecord, Choice, GivenResult, OutcomeRequest
 from osprotocol._runtime.operations.matching.recorded_calls import record_reused
-from osprotocol._runtime.operations.matching.uncertain_calls import Request, find_doubt, request_after_rollback
+from osprotocol._runtime.operations.matching.uncertain_calls import (
+    Request,
+    find_uncertain_match,
+    request_after_rollback,
+)
 from osprotocol._runtime.operations.steps.call import StepCall
 from osprotocol._runtime.operations.steps.discarded_results import warn_before_repeating
 from osprotocol._runtime.operations.steps.retries import finish_retry_delay
@@ -62,7 +66,7 @@ def _may_have_moved(attempt: Attempt) -> bool:
     """Return whether a record has lost its position in a retry, or stands for a changed call."""
     history = attempt.history
     if history.recorded or history.retry_event:  # else the attempt needs no matcher
-        return history.has_leftovers or bool(attempt.matcher.lent)
+        return history.has_leftovers or bool(attempt.matcher.provisional)
     return history.has_leftovers
 
 
@@ -74,7 +78,7 @@ async def _find_elsewhere(call: StepCall) -> Recorded | Match | None:
         found = matcher.find_reusable(call)
         if found is None:
             matcher.note_divergence(call.position)
-        elif found.likeness is not Likeness.SAME:
+        elif found.match_result is not MatchResult.SAME:
             return found
         else:
             attempt.history.reusable.remove(found.recorded)
@@ -85,7 +89,7 @@ async def _find_elsewhere(call: StepCall) -> Recorded | Match | None:
     if (failed := matcher.find_undone(call)) is not None:
         _warn_of_hosted_cleanup(call, failed.recorded)
         return None  # it has failed before, and the retry is meant to execute it
-    return await find_doubt(attempt, call.branch, call)
+    return await find_uncertain_match(attempt, call.branch, call)
 
 
 def _warn_of_hosted_cleanup(call: StepCall, failed: Recorded) -> None:

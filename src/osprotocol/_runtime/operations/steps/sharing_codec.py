@@ -132,7 +132,7 @@ class SharingCodec(StepCodec[Any]):
             if (record := state.record(self._position or "", self._name)) is not None:
                 self._changes_by_name[name] = record
                 if state.has_new_changes:
-                    self._attempt.out.require_format(STABLE_REPLAY)
+                    self._attempt.write_buffer.require_format(STABLE_REPLAY)
         return {"step": self._position, "objects": self._changes_by_name} if self._changes_by_name else None
 
     def replay(self, record: dict[str, Any]) -> None:

@@ -103,8 +103,8 @@ class Originals:
 
     @unobserved
     def __init__(self, identity: Identity) -> None:
-        self._scope, self._watched = identity.scope, identity.surroundings.watched
-        self._objects = [] if identity.surroundings.is_cut else identity.surroundings.objects
+        self._scope, self._watched = identity.scope, identity.captured_state.watched
+        self._objects = [] if identity.captured_state.is_cut else identity.captured_state.objects
         self._before = self._snapshot()
 
     def _snapshot(self) -> Snapshot:
@@ -162,7 +162,7 @@ def _in_arguments(identity: Identity) -> list[Any]:
 
 def iterators_of(identity: Identity) -> list[Any]:
     """Return what a call receives that can be read only once."""
-    return list({id(one): one for one in (*_in_arguments(identity), *identity.surroundings.iterators)}.values())
+    return list({id(one): one for one in (*_in_arguments(identity), *identity.captured_state.iterators)}.values())
 
 
 def _sources(identity: Identity) -> list[Any]:

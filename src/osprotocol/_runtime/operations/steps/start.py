@@ -32,14 +32,14 @@ def withdraw_start(call: StepCall) -> None:
     """Record that an at-most-once step was stopped before its function was called, so that a retry asks nobody."""
     if call.definition.options.at_most_once and not call.attempt.claim.is_over:
         call.mark_unstarted()
-        call.attempt.out.set_starting(call.branch, start_entry(call))
-        call.attempt.out.withdraw_starts((call.branch,))
+        call.attempt.write_buffer.set_starting(call.branch, start_entry(call))
+        call.attempt.write_buffer.withdraw_starts((call.branch,))
 
 
 def begins_at_once(call: StepCall, slots: Slots | None) -> bool:
     """Return whether a try needs no `wait_to_begin`. If so, it has its slot."""
     attempt, state = call.attempt, call.attempt.claim.state
-    if attempt.out.durable < attempt.out.seen:
+    if attempt.write_buffer.durable < attempt.write_buffer.seen:
         return False  # as for most steps: the one before is not committed yet
     if call.definition.options.at_most_once or state.expires_at or is_limited(state.policy):
         return False
@@ -82,7 +82,7 @@ async def _begin(call: StepCall, slots: Slots | None, limited: LimitedTries | No
     attempt, begins = call.attempt, False
     try:
         if slots is not None and attempt.worker.threads.is_exhausted:
-            attempt.gate.hold("shutdown")  # the run is parked, for another worker or for later
+            attempt.barrier.hold("shutdown")  # the run is parked, for another worker or for later
         elif limited is None or await limited.take_slot():
             needs_no_commit = not (may_expire or call.definition.options.at_most_once or attempt.claim.is_over)
             begins = needs_no_commit or await _commit_start(call, may_expire=may_expire)
@@ -104,7 +104,7 @@ def _may_wait(call: StepCall, slots: Slots | None) -> bool:
         return True
     attempt, state = call.attempt, call.attempt.claim.state
     shares_budget = state.parent is not None and is_limited(state.policy)
-    return attempt.gate.is_paused or shares_budget or (slots is not None and not slots.free)
+    return attempt.barrier.is_paused or shares_budget or (slots is not None and not slots.free)
 
 
 async def _wait_for_slot(attempt: Attempt, branch: Branch, slots: Slots) -> bool:
@@ -114,7 +114,7 @@ async def _wait_for_slot(attempt: Attempt, branch: Branch, slots: Slots) -> bool
     with cancellation.cleanup_clock_stopped(is_alone=is_alone), ExitStack() as unless_it_begins:
         await slots.wait(scheduler, branch)
         unless_it_begins.callback(slots.release)
-        if attempt.gate.is_blocked(branch):
+        if attempt.barrier.is_blocked(branch):
             return False
         if attempt.worker.liveness.is_late:
             end = scheduler.expect(is_busy=True, for_outcome=False)
@@ -135,21 +135,21 @@ async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
             attempt.journal.mark(_FIRST_POSITION, FirstStep(), FirstStep.BEGUN)
         if call.definition.options.at_most_once:
             attempt.journal.record(entry := start_entry(call))
-            attempt.out.set_starting(branch, entry)
+            attempt.write_buffer.set_starting(branch, entry)
         if has_waited or call.definition.options.at_most_once:
             await attempt.pass_boundary(branch, durable=True, waits_if_held=False)
-            if attempt.gate.is_blocked(branch):
+            if attempt.barrier.is_blocked(branch):
                 return False
         if may_expire:
             _expire(attempt)
             attempt.history.note_patch(_FIRST_POSITION, FirstStep.name, FirstStep.BEGUN)
         if attempt.claim.is_over:
             raise Unwind
-        attempt.out.set_starting(branch, None)
+        attempt.write_buffer.set_starting(branch, None)
         return True
     finally:
         if not attempt.claim.is_over:
-            attempt.out.withdraw_starts((branch,))
+            attempt.write_buffer.withdraw_starts((branch,))
 
 
 def _has_not_begun(attempt: Attempt) -> bool:
@@ -163,4 +163,4 @@ def _has_not_begun(attempt: Attempt) -> bool:
 def _expire(attempt: Attempt) -> None:
     """End a run whose first step has not begun, if it is too late for that."""
     if hold_on(attempt.claim.state, attempt.worker.clock.now()) == "expiry" and attempt.claim.phase not in PARKED:
-        attempt.residence.leave(c.EndCancelled(attempt.claim.epoch, "expired", "expiry"))
+        attempt.eviction.leave(c.EndCancelled(attempt.claim.epoch, "expired", "expiry"))

@@ -144,7 +144,7 @@ class Try:
         is_recorded_by_cancel = self.is_cancelled and self.abandoned_thread is None
         if is_recorded_by_cancel:  # `execute.py` records `failure_entry` as it delivers the cancel
             return
-        call.attempt.out.record_late(self.failure_entry(StoppedEarly()))
+        call.attempt.write_buffer.record_late(self.failure_entry(StoppedEarly()))
         if self._is_discarded:
             warn_earlier_retry(call)
 
@@ -384,7 +384,7 @@ class Try:
         report_thread(attempt, (call.name, call.position), self._number, future)
         if attempt.claim.is_over:
             return
-        has_successor_in_code = is_stopped_by_run and not (call.branch.rolls_back or attempt.gate.is_halted)
+        has_successor_in_code = is_stopped_by_run and not (call.branch.rolls_back or attempt.barrier.is_halted)
         if has_successor_in_code or attempt.cancellation.has_concurrency_limit():
             attempt.cancellation.add_thread(call.position, call.name, future)  # what follows waits for the thread
 
@@ -407,7 +407,7 @@ class Try:
                 entry = call.result_entry(data, self.started_at)
             except OSProtocolError as unstorable:
                 entry = self.failure_entry(unstorable)
-        call.attempt.out.record_late(entry)
+        call.attempt.write_buffer.record_late(entry)
 
 
 async def _in_process(

@@ -61,12 +61,12 @@ class MarkerStorage:
         done.set_result(fetch_now(self._attempt, text))
 
     def _write(self, data: bytes, is_awaited: bool, done: Future[None]) -> None:
-        out = self._attempt.out
+        write_buffer = self._attempt.write_buffer
         if isinstance(self._marker, ToolCall):
-            out.require_format(SAFE_RECOVERY)
-        self._attempt.journal.mark(self._position, self._marker, out.storable(data), critical=is_awaited)
+            write_buffer.require_format(SAFE_RECOVERY)
+        self._attempt.journal.mark(self._position, self._marker, write_buffer.storable(data), critical=is_awaited)
         if is_awaited:
-            out.transact(lambda _: None, partial(self._on_commit, done))
+            write_buffer.transact(lambda _: None, partial(self._on_commit, done))
 
     def _on_commit(self, done: Future[None], operation: Operation) -> None:
         claim = self._attempt.claim

@@ -45,8 +45,8 @@ class WorkerRow:
     @property
     def code(self) -> str | None:
         """A short digest that is equal for workers with the same workflows and code; None if the code is unknown."""
-        editions = sorted((name, one.edition) for name, one in self.details.definition_by_workflow.items())
-        if not any(edition for _, edition in editions):
+        editions = sorted((name, one.source_version) for name, one in self.details.definition_by_workflow.items())
+        if not any(source_version for _, source_version in editions):
             return None
         return short_digest(digest(encode(editions).encode()))
 
@@ -81,7 +81,7 @@ def worker_rows(workers: Sequence[tuple[WorkerInfo, WorkerDetails]]) -> list[Wor
     for info, details in workers:
         if info.status == "alive":
             for name, definition in details.definition_by_workflow.items():
-                newest_edition_by_workflow.setdefault(name, definition.edition)
+                newest_edition_by_workflow.setdefault(name, definition.source_version)
     return [
         WorkerRow(info, details, _differing(info, details, newest_edition_by_workflow)) for info, details in workers
     ]
@@ -91,7 +91,7 @@ def _differing(info: WorkerInfo, details: WorkerDetails, newest: Mapping[str, st
     if info.status != "alive":
         return ()
     definitions = sorted(details.definition_by_workflow.items())
-    return tuple(name for name, definition in definitions if definition.edition != newest[name])
+    return tuple(name for name, definition in definitions if definition.source_version != newest[name])
 
 
 def by_urgency(rows: Sequence[WorkerRow]) -> list[WorkerRow]:
