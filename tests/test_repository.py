@@ -107,7 +107,7 @@ DOORS = {
 OWNED_ELSEWHERE = {
     "core/scheduler.py": ("task", "wait", "step", "is_foreign", "position", "is_queued"),
     "calls/identity.py": ("parts_read",),
-    "calls/surroundings.py": ("parts_read",),
+    "calls/captured_state.py": ("parts_read",),
 }
 
 TEXT_SUFFIXES = {".py", ".sql", ".md", ".toml", ".txt", ".html", ".js", ".css", ".json", ".sh", ".cfg", ""}
@@ -196,7 +196,7 @@ def test_nothing_reaches_through_the_engine_of_another_object() -> None:
 def test_the_state_of_the_interpreter_is_assigned_only_by_its_owner() -> None:
     """Attributes are told by their names, so one that the assigning file also declares passes."""
     parts = tuple(f"_runtime/{one}" for one in ("core/", "calls/", "hosting/", "operations/", "replay/"))
-    users = (*parts, "_engine/worker/", "_runtime/rehearsal.py", "testing/", "agents/")
+    users = (*parts, "_engine/worker/", "_runtime/replay_check.py", "testing/", "agents/")
     declared = {inside(path): set(attributes_in(path)) for path in sources() if inside(path).startswith(users)}
     state = {name for path, names in declared.items() if path.startswith(parts) for name in names}
     found = {

@@ -3,7 +3,7 @@
 import pytest
 
 from osprotocol._runtime.core.claim import Claim
-from osprotocol._runtime.core.residence import Eviction
+from osprotocol._runtime.core.eviction import Eviction
 
 
 def keep_all_warm(monkeypatch: pytest.MonkeyPatch) -> list[str]:

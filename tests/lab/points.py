@@ -26,8 +26,8 @@ from osprotocol._engine.worker.shutdown import Shutdown
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.journal import Journal
-from osprotocol._runtime.core.residence import Eviction
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.operations.children.run_child import outcomes, run_child
 from osprotocol._runtime.operations.steps.execute import execute

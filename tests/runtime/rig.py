@@ -10,11 +10,11 @@ from osprotocol._runtime.core.cancellation import Cancellation
 from osprotocol._runtime.core.claim import Claim, Owner
 from osprotocol._runtime.core.diagnostics import Diagnostics
 from osprotocol._runtime.core.driver import Stall, drive
-from osprotocol._runtime.core.gate import StartBarrier
+from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.pending_work import PendingWork
-from osprotocol._runtime.core.residence import Eviction
 from osprotocol._runtime.core.scheduler import Scheduler
+from osprotocol._runtime.core.start_barrier import StartBarrier
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.reader import read_journal

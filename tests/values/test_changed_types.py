@@ -23,9 +23,9 @@ from osprotocol import Context, step, testing
 from osprotocol._definition.parameters import Parameters, digest_of_input
 from osprotocol._lifecycle.formats import FIRST_FORMAT, SAFE_RECOVERY, STABLE_REPLAY
 from osprotocol._sqlite.replay_check import check_replays
-from osprotocol._values.annex import metadata_for, metadata_of, metadata_of_field
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
+from osprotocol._values.type_metadata import metadata_for, metadata_of, metadata_of_field
 from osprotocol.errors import IdempotencyConflictError, InvalidValueError
 from osprotocol.workflow import Workflow, register
 from tests.http.servers import site

@@ -7,10 +7,10 @@ from pydantic import BaseModel, Field, create_model
 
 from osprotocol import Context, testing, workflow
 from osprotocol._lifecycle.edits import Editable, edited_text
-from osprotocol._values.annex import metadata_for
 from osprotocol._values.json import encode
 from osprotocol._values.serialization.provenance import provenance_of
 from osprotocol._values.serialization.untyped import dump_untyped
+from osprotocol._values.type_metadata import metadata_for
 
 Unknown, Paid, Declined = (create_model(name, cents=int) for name in ("Unknown", "Paid", "Declined"))
 Outcome = Unknown | Paid | Declined  # what has no class is read as the first

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from osprotocol._foundation import limits
-from osprotocol._values.annex import metadata_for
 from osprotocol._values.edits.unchanged_parts import with_notes_of
 from osprotocol._values.json import encode
 from osprotocol._values.notes_field import metadata_in, values_with_metadata, with_notes, without_notes
 from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.type_metadata import metadata_for
 from osprotocol.errors import InvalidValueError, LimitExceededError
 from tests.values.samples import MODELS, OWN, observed
 

@@ -10,10 +10,10 @@ import pandas as pd
 import pytest
 from pydantic import BaseModel
 
-from osprotocol._values.annex import metadata_for, metadata_of_field
 from osprotocol._values.notes_field import metadata_in
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
+from osprotocol._values.type_metadata import metadata_for, metadata_of_field
 from osprotocol.errors import InvalidValueError
 from tests.values.samples import MODELS, STORED, SUMMER, Change, Tally, User, frame, observed
 

@@ -6,11 +6,11 @@ import pytest
 from pydantic import BaseModel, Field
 
 from osprotocol._definition.parameters import Parameters, digest_of_input
-from osprotocol._values.annex import metadata_for
 from osprotocol._values.edits.unchanged_parts import with_notes_of
 from osprotocol._values.redaction import mark_of, redact_json
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
+from osprotocol._values.type_metadata import metadata_for
 
 Pin = Annotated[str, Field(json_schema_extra={"writeOnly": True})]
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 import osprotocol
-from osprotocol._values.annex import contains_metadata, has_metadata, metadata_for, without_metadata
 from osprotocol._values.large import has_head, has_large_value, placeholder_for, with_last_field
+from osprotocol._values.type_metadata import contains_metadata, has_metadata, metadata_for, without_metadata
 
 SOURCE = Path(osprotocol.__file__).parent
 WITHOUT_STORED_VALUES = ("documents.py", "_text/audit_files.py", "_text/status.py")
@@ -35,7 +35,7 @@ def test_no_code_outside_the_values_tests_their_first_or_last_character() -> Non
         and path.relative_to(SOURCE).as_posix() not in WITHOUT_STORED_VALUES
         for match in SPELLING.finditer(path.read_text(encoding="utf-8"))
     ]
-    assert not found, "use a function of _values/annex.py or _values/large.py"
+    assert not found, "use a function of _values/type_metadata.py or _values/large.py"
 
 
 @pytest.mark.parametrize(

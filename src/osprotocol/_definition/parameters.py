@@ -12,7 +12,6 @@ from pydantic import BaseModel, ConfigDict, Field, RootModel
 from pydantic_core import PydanticSerializationError, from_json, to_jsonable_python
 from typing_extensions import TypedDict
 
-from osprotocol._values.annex import ValueWithMetadata, has_metadata, metadata_of, notes_in, without_metadata
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import SCALARS, kind_of
 from osprotocol._values.json import digest, encode
@@ -26,6 +25,7 @@ from osprotocol._values.serialization.ignored_fields import ignored_fields
 from osprotocol._values.serialization.losses import warn_of_losses
 from osprotocol._values.serialization.provenance import comparable, provenance_of
 from osprotocol._values.serialization.roundtrip import Loss, is_same
+from osprotocol._values.type_metadata import ValueWithMetadata, has_metadata, metadata_of, notes_in, without_metadata
 from osprotocol.errors import InvalidValueError
 
 _NAMED = "named:"

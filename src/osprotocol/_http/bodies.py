@@ -12,9 +12,9 @@ from osprotocol._client.bulk import ACTION_BY_COMMAND
 from osprotocol._foundation import limits
 from osprotocol._foundation.ids import id_ending
 from osprotocol._lifecycle import commands as c
-from osprotocol._values.annex import metadata_of
 from osprotocol._values.attachments import contents_of, inline
 from osprotocol._values.json import decode, encode
+from osprotocol._values.type_metadata import metadata_of
 from osprotocol.engine import Filter, Message, NewSchedule, RequestFilter, page_size
 from osprotocol.errors import InvalidOptionError, NotSupportedError, RequestNotFoundError, RunNotFoundError
 from osprotocol.protocol._wire import Wire

@@ -20,9 +20,9 @@ from osprotocol._http.problems import error_of
 from osprotocol._http.updates import ANNEX, as_promised
 from osprotocol._tracing.contexts import to_headers
 from osprotocol._tracing.provider import caller_context
-from osprotocol._values.annex import metadata_of
 from osprotocol._values.json import digest, encode
 from osprotocol._values.notes_field import NOTES, metadata_in, values_with_metadata, with_notes, without_named_notes
+from osprotocol._values.type_metadata import metadata_of
 from osprotocol.errors import (
     EngineClosedError,
     EngineError,

@@ -12,7 +12,6 @@ from osprotocol._lifecycle.notices import (
 )
 from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, from_type, problems_in, problems_of
 from osprotocol._lifecycle.state import RequestState
-from osprotocol._values.annex import metadata_of
 from osprotocol._values.attachments import contents_of, file_of, has_other_files, link_of
 from osprotocol._values.edits.computed_fields import without_stale
 from osprotocol._values.edits.kept_classes import has_union_of_records, with_classes_of
@@ -27,6 +26,7 @@ from osprotocol._values.problems import find_problem
 from osprotocol._values.schemas.reader import COMPUTED
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.substitution import replace_parts
+from osprotocol._values.type_metadata import metadata_of
 from osprotocol.documents import FILE, Link, contents_in
 from osprotocol.errors import InvalidAnswerError, InvalidOptionError, InvalidValueError, LimitExceededError
 

@@ -16,8 +16,8 @@ from osprotocol._lifecycle.schema import as_shown
 from osprotocol._lifecycle.spending import account_of, is_for_budget
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.transition import timeout_at, timeout_left
-from osprotocol._values.annex import has_metadata, metadata_of
 from osprotocol._values.json import decode, reads_stored
+from osprotocol._values.type_metadata import has_metadata, metadata_of
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.errors._wording import without_run_suffix
 from osprotocol.protocol.failures import Reason, reason_of

@@ -9,10 +9,10 @@ from itertools import combinations
 from typing import Any
 
 from osprotocol._lifecycle.formats import FIRST_FORMAT, SAFE_RECOVERY, STABLE_REPLAY
-from osprotocol._values.annex import PROVENANCE, notes_in
 from osprotocol._values.json import decode
 from osprotocol._values.serialization.provenance import Provenance
 from osprotocol._values.serialization.restoration import is_too_new_for_0_2, is_too_new_for_0_3
+from osprotocol._values.type_metadata import PROVENANCE, notes_in
 
 
 def format_of(data: str | bytes, schema: str | None = None) -> int:

@@ -45,10 +45,10 @@ from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._lifecycle.value_formats import format_of
-from osprotocol._values.annex import has_metadata, metadata_of
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import Large, is_large, placeholder_for
 from osprotocol._values.schemas.durations import with_iso_durations
+from osprotocol._values.type_metadata import has_metadata, metadata_of
 from osprotocol.errors import (
     AmbiguousRequestError,
     ChannelNotAllowedError,

@@ -21,7 +21,7 @@ from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.calls.compare import Difference
-from osprotocol._runtime.rehearsal import check_replay
+from osprotocol._runtime.replay_check import check_replay
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.backup import copy_into
 from osprotocol._sqlite.database import migrate, translated

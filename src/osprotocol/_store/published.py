@@ -9,10 +9,10 @@ from osprotocol._lifecycle.state import Event
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import Reader
 from osprotocol._store.rows import event_in_journal_row
-from osprotocol._values.annex import metadata_for, notes_in, without_metadata
 from osprotocol._values.json import encode
 from osprotocol._values.large import large_value_in, value_in
 from osprotocol._values.redaction import SECRETS
+from osprotocol._values.type_metadata import metadata_for, notes_in, without_metadata
 
 PUBLISHED = "state.published"
 

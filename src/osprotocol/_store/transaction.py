@@ -38,8 +38,8 @@ from osprotocol._lifecycle.state import (
     RunState,
     made_of,
 )
-from osprotocol._store.altered import DirtyRun
 from osprotocol._store.audit import LOCAL, AuditRecord, append_to_chain, record_of
+from osprotocol._store.dirty_run import DirtyRun
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.quorum import with_eligibility
 from osprotocol._store.rows import (

@@ -16,9 +16,9 @@ from typing import Any, Final, TypeGuard
 
 from pydantic_core import from_json
 
-from osprotocol._values.annex import metadata_of
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.redaction import hide, mark_of
+from osprotocol._values.type_metadata import metadata_of
 
 LARGE_BYTES: Final = 65_536
 """A value with longer JSON is stored separately, and only once, however many records refer to it."""

@@ -27,8 +27,16 @@ from typing import Any, Final
 from pydantic_core import from_json, to_json
 
 from osprotocol._foundation import limits
-from osprotocol._values.annex import contains_metadata, metadata_of, notes_in, pack, spans_in, split_json, unpack
 from osprotocol._values.serialization.restoration import may_depend_on_key_order
+from osprotocol._values.type_metadata import (
+    contains_metadata,
+    metadata_of,
+    notes_in,
+    pack,
+    spans_in,
+    split_json,
+    unpack,
+)
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
 NOTES: Final = "notes"

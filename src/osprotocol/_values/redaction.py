@@ -23,8 +23,8 @@ from typing import Any
 
 from pydantic_core import from_json, to_json
 
-from osprotocol._values.annex import metadata_for, notes_in
 from osprotocol._values.schemas.reader import Schema, child_branches, schemas_at
+from osprotocol._values.type_metadata import metadata_for, notes_in
 
 MASK = "[redacted]"
 SECRETS = "secrets"

@@ -9,7 +9,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, GetPydanticSc
 from pydantic_core import core_schema
 
 from osprotocol._foundation.clock import from_datetime, to_iso
-from osprotocol._values.annex import metadata_of
+from osprotocol._values.type_metadata import metadata_of
 from osprotocol.protocol._camel import to_camel
 
 Instant = Annotated[

@@ -9,7 +9,7 @@ from types import FrameType
 from typing import Any
 
 from osprotocol._lifecycle.chapters import CONTINUED
-from osprotocol._runtime.rehearsal import ReplayCheck
+from osprotocol._runtime.replay_check import ReplayCheck
 from osprotocol._runtime.stored.events import SETTING_ASIDE
 from osprotocol.testing.leaves import Leaves, first_difference, shown
 from osprotocol.testing.places import is_written_by_user

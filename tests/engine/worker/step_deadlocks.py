@@ -11,7 +11,7 @@ import pytest
 from osprotocol import Context, Limit, step, task, workflow
 from osprotocol._client.engine_access import engine_of
 from osprotocol._engine.views.holds import runs_named_in
-from osprotocol._engine.worker import jams, membership
+from osprotocol._engine.worker import membership, starvation
 from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._services.incidents.survey import take_survey
 from osprotocol.connect import connect_hooked
@@ -30,7 +30,7 @@ def fact(function):
 
 async def check(fact, url, monkeypatch: pytest.MonkeyPatch) -> None:
     """Check a fact with workers that look for jams at once."""
-    monkeypatch.setattr(jams, "_PATIENCE_S", 0)
+    monkeypatch.setattr(starvation, "_PATIENCE_S", 0)
     monkeypatch.setattr(membership, "_ALONE_S", 0.01)
     monkeypatch.setattr(membership, "_TAKEOVER_S", 0.01)
     go.set()

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from osprotocol import Context, connect, step, task, workflow
-from osprotocol._engine.worker import capacity, jams, membership
+from osprotocol._engine.worker import capacity, membership, starvation
 from osprotocol._engine.worker.capacity import Capacity
 from osprotocol._runtime.core.pools import threads
 from osprotocol._runtime.core.pools.slots import Slots
@@ -134,7 +134,7 @@ async def waits_on_the_loop() -> int:
 async def test_tasks_that_wait_for_tasks_and_fill_a_worker_are_stuck(tmp_path, monkeypatch, waiter, what):
     monkeypatch.setattr(threads, "step_threads", lambda concurrency: 1)
     monkeypatch.setenv("PYTHON_CPU_COUNT", "1")
-    monkeypatch.setattr(jams, "_PATIENCE_S", 0)
+    monkeypatch.setattr(starvation, "_PATIENCE_S", 0)
     monkeypatch.setattr(membership, "_ALONE_S", 0.01)
     async with working(tmp_path, concurrency=1 if what == "slots" else 9) as (client, _):
         execution = await waiter.start()

@@ -56,7 +56,7 @@ BUGS = (
     Bug(
         "the last checkpoint is not stored when a run leaves its worker",
         "each deploy repeats the items of the last half second",
-        "_runtime/core/residence.py",
+        "_runtime/core/eviction.py",
         "                claim.owner.store_last_checkpoints(claim)\n",
         "                pass\n",
         _IMPORTS,

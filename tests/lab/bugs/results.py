@@ -17,7 +17,7 @@ BUGS = (
     Bug(
         "a call of a method is known without its object",
         "after a retry, one account is never paid and another one twice",
-        "_runtime/calls/surroundings.py",
+        "_runtime/calls/captured_state.py",
         'self._value(owner, (path, "self"), into, depth)',
         "pass",
         Cases("oracle", 1, 12),
@@ -26,7 +26,7 @@ BUGS = (
     Bug(
         "an overdue timer comes before an answer that was in time",
         "after downtime, a paid order completes as unpaid",
-        "_runtime/core/agenda.py",
+        "_runtime/core/outcome_queue.py",
         "return timer if arrived is None else min(arrived, timer)",
         "return timer",
         Cases("oracle", 1, 24),

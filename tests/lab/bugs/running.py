@@ -113,7 +113,7 @@ BUGS = (
     Bug(
         "a pause does not stop a step's retry",
         "a step is tried again while its run is paused",
-        "_runtime/core/agenda.py",
+        "_runtime/core/outcome_queue.py",
         "end = until + self._claim.state.paused_us - paused_us",
         "end = until",
         Node(_SENTENCE.format("a_step_retry_delay_stands_still_while_paused", "lingering")),

@@ -22,7 +22,7 @@ from osprotocol._foundation.ids import Ids
 from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.hosting import hosted as hosting
-from osprotocol._runtime.rehearsal import ReplayTrial
+from osprotocol._runtime.replay_check import ReplayTrial
 from osprotocol._sqlite.replay_check import ReplayResult, check_replays
 from osprotocol.workflow import known_workflows
 from tests.crash.clock import START_US, ManualClock

@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from osprotocol._runtime.core.agenda import Moment, OutcomeQueue
 from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.outcome_queue import Moment, OutcomeQueue
 from tests.runtime.rig import Rig, completed
 
 BRANCH = Branch("", None, None)

@@ -21,7 +21,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import hold_on
 from osprotocol._lifecycle.policy import Quota, parse_policy
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
-from osprotocol._store.altered import DirtyRun
+from osprotocol._store.dirty_run import DirtyRun
 from osprotocol._store.queries import scalar
 from osprotocol._store.reader import Rows
 from osprotocol._store.transaction import Transaction

@@ -13,7 +13,7 @@ from osprotocol._foundation.clock import US_PER_MS, US_PER_S, Clock
 from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.core.spans import attributes_of
-from osprotocol._store.altered import DirtyRun
+from osprotocol._store.dirty_run import DirtyRun
 from osprotocol._store.transaction import Change, Transaction
 from osprotocol._tracing.contexts import has_begun
 from osprotocol._tracing.error_log import ErrorLog

@@ -12,10 +12,10 @@ from pydantic_core import from_json
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol._text.excerpts import EXCERPT_CHARACTERS, VALUE_CHARACTERS, cut, leaves
-from osprotocol._values.annex import METADATA_CHARACTERS
 from osprotocol._values.json import decode_or, encode
 from osprotocol._values.large import large_value_in
 from osprotocol._values.redaction import MASK, hide, mark_of, redact
+from osprotocol._values.type_metadata import METADATA_CHARACTERS
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.workflow import Workflow, known_workflows
 

@@ -12,8 +12,8 @@ from osprotocol._lifecycle.snapshot import readable_moment, waiting_on
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._store.interface import Reader
 from osprotocol._store.rows import STATUSES, event_of_row, run_of_row
-from osprotocol._values.annex import contains_metadata
 from osprotocol._values.json import decode_or, encode, reads_stored
+from osprotocol._values.type_metadata import contains_metadata
 from osprotocol.engine import EventHead
 from osprotocol.errors import CorruptDatabaseError, StoreError
 from osprotocol.protocol import events as wire

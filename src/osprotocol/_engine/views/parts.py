@@ -13,9 +13,9 @@ from osprotocol._store.interface import Store
 from osprotocol._store.kept_parts import NUMBERS
 from osprotocol._store.reader import Need, Reader
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._values.annex import contains_metadata, split_json
 from osprotocol._values.json import decode
 from osprotocol._values.redaction import hide, mark_of
+from osprotocol._values.type_metadata import contains_metadata, split_json
 from osprotocol.engine import Listener, Update
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import Part

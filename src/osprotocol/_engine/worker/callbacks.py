@@ -15,8 +15,8 @@ from osprotocol._client.calling_run import given_run_id
 from osprotocol._client.current import CallbackCall, callback_by_thread
 from osprotocol._client.run_errors import failed_error
 from osprotocol._client.start_labels import callback_labels
+from osprotocol._engine.worker.callback_fallback import CallbackFallback
 from osprotocol._engine.worker.log_capture import run_of_callback
-from osprotocol._engine.worker.standby import CallbackFallback
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._foundation.clock import loop_s, monotonic_s
 from osprotocol._foundation.tasks import start_task

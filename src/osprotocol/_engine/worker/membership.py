@@ -13,8 +13,8 @@ from typing import Any
 from osprotocol._engine.runs import step_queues, waiting_rollbacks
 from osprotocol._engine.worker.declared_schedules import DeclaredSchedules
 from osprotocol._engine.worker.deployed_limits import DeployedLimits
-from osprotocol._engine.worker.jams import StarvationDetector
 from osprotocol._engine.worker.leftover_parts import LeftoverParts
+from osprotocol._engine.worker.starvation import StarvationDetector
 from osprotocol._engine.worker.versions import (
     columns_for,
     own_definitions,

@@ -11,7 +11,7 @@ from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import uses_patches
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.attention import stop_for
-from osprotocol._runtime.rehearsal import ReplayTrial, check_replay
+from osprotocol._runtime.replay_check import ReplayTrial, check_replay
 from osprotocol._runtime.stored.events import PATCH
 from osprotocol._runtime.stored.markers import OldCode
 from osprotocol._store.transaction import Transaction

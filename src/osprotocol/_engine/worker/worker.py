@@ -33,11 +33,11 @@ from osprotocol._runtime.calls.describe import uses_patches
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.driver import Stall
+from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.phases import PARKED
 from osprotocol._runtime.core.pools.process_pool import StepProcesses
 from osprotocol._runtime.core.pools.running_steps import RunningSteps
 from osprotocol._runtime.core.pools.threads import StepThreads
-from osprotocol._runtime.core.residence import Eviction
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store.interface import Store

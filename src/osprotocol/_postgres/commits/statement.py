@@ -19,7 +19,7 @@ from osprotocol._lifecycle.state import (
 from osprotocol._postgres.connections.arrays import cells, numbers, texts
 from osprotocol._postgres.connections.pipeline import Binary, SqlStatement
 from osprotocol._postgres.queries import QUERIES, with_schema
-from osprotocol._store.altered import DirtyRun
+from osprotocol._store.dirty_run import DirtyRun
 from osprotocol._store.queries import read_queries
 from osprotocol._store.rows import LogRow
 

@@ -22,11 +22,11 @@ from osprotocol._runtime.calls.arguments import (
     unpacked,
 )
 from osprotocol._runtime.calls.by_name import changed_names, names_of, spellings
-from osprotocol._runtime.calls.draws import GeneratedValues
+from osprotocol._runtime.calls.captured_state import BLURRED, TOPIC, has_changed
+from osprotocol._runtime.calls.generated_values import GeneratedValues
 from osprotocol._runtime.calls.identity import Identity, MatchResult, had_iterators
 from osprotocol._runtime.calls.run_inputs import child_digest, old_child_digest
 from osprotocol._runtime.calls.scope import Scope
-from osprotocol._runtime.calls.surroundings import BLURRED, TOPIC, has_changed
 from osprotocol._runtime.calls.task_inputs import changed_inputs, differs_by_defaults, input_names, without_spelling
 from osprotocol._runtime.calls.used_names import names_used, uses_patches
 from osprotocol._runtime.replay.cursor import ReplayCursor

@@ -17,8 +17,8 @@ from zlib import crc32
 from osprotocol._definition.callables import origin_of
 from osprotocol._introspection.lambdas import lambdas_in
 from osprotocol._runtime.calls.arguments import Arguments
+from osprotocol._runtime.calls.captured_state import CapturedState, bytecode_words
 from osprotocol._runtime.calls.scope import Scope
-from osprotocol._runtime.calls.surroundings import CapturedState, bytecode_words
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import Fingerprint, IdentityDigests, IdentityFlags, format_fingerprint
 from osprotocol._values.inspection.kinds import kind_of

@@ -9,11 +9,11 @@ from osprotocol._runtime.calls.arguments import arguments_digest
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import ARGUMENTS_LENGTH, Fingerprint, IdentityDigests, format_fingerprint
-from osprotocol._values.annex import without_metadata
 from osprotocol._values.identity.content import Content, as_json
 from osprotocol._values.identity.sets import Reordered
 from osprotocol._values.json import digest
 from osprotocol._values.serialization.provenance import comparable
+from osprotocol._values.type_metadata import without_metadata
 from osprotocol.errors import InvalidValueError
 from osprotocol.workflow import Workflow
 

@@ -16,7 +16,7 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.compat.old_digests import arguments_digest
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._values.annex import without_metadata
+from osprotocol._values.type_metadata import without_metadata
 from osprotocol.errors import ApprovalRejectedError, ChildFailedError, InputExpiredError, StepFailedError
 from osprotocol.protocol.retry import Retry
 from osprotocol.workflow import StepDefinition, step_definition

@@ -23,23 +23,23 @@ from osprotocol._lifecycle.step_limits import LimitedCall, StepSlot
 from osprotocol._runtime.calls.compare import Difference, Matcher, accepted_edits, after_crash
 from osprotocol._runtime.calls.describe import Caller
 from osprotocol._runtime.core.accounting import is_stuck, not_claimed, open_records
-from osprotocol._runtime.core.agenda import OutcomeQueue
 from osprotocol._runtime.core.attention import stop_for, untried_codes
 from osprotocol._runtime.core.branches import Branch, HostedCode, hosted_code
 from osprotocol._runtime.core.cancellation import Cancellation
 from osprotocol._runtime.core.claim import Claim, Owner
 from osprotocol._runtime.core.diagnostics import Diagnostics
 from osprotocol._runtime.core.driver import Stall, abandoned, drive
-from osprotocol._runtime.core.gate import CancelShield, StartBarrier
+from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.host_ends import HostEnds
 from osprotocol._runtime.core.journal import Journal
+from osprotocol._runtime.core.outcome_queue import OutcomeQueue
 from osprotocol._runtime.core.pending_work import PendingWork
 from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.core.pools.process_pool import StepProcesses
 from osprotocol._runtime.core.pools.running_steps import RunningStep, RunningSteps
 from osprotocol._runtime.core.pools.threads import StepThreads
-from osprotocol._runtime.core.residence import Eviction
 from osprotocol._runtime.core.scheduler import Scheduler
+from osprotocol._runtime.core.start_barrier import CancelShield, StartBarrier
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.history import History

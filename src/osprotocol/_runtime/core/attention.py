@@ -9,7 +9,7 @@ from osprotocol._lifecycle.formats import SAFE_RECOVERY, tried_field
 from osprotocol._lifecycle.holds import attention_for
 from osprotocol._runtime.calls.compare import INPUT, Difference
 from osprotocol._runtime.core.claim import Claim
-from osprotocol._runtime.core.residence import Eviction
+from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.stored.events import MISMATCHED

@@ -20,13 +20,13 @@ from osprotocol._lifecycle.formats import STABLE_REPLAY, STOPPED_WORK
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.positions import after, group_of, groups_around, host_of, is_beside
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.core.agenda import OutcomeQueue
 from osprotocol._runtime.core.branches import Branch, StopWait, Wait
 from osprotocol._runtime.core.claim import StepRef
 from osprotocol._runtime.core.cleanup_clock import CleanupClock
-from osprotocol._runtime.core.gate import StartBarrier
 from osprotocol._runtime.core.journal import Journal
+from osprotocol._runtime.core.outcome_queue import OutcomeQueue
 from osprotocol._runtime.core.shield import Shield, interrupted_cleanup
+from osprotocol._runtime.core.start_barrier import StartBarrier
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.stored.events import CANCEL

@@ -18,8 +18,8 @@ from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.cancellation import Cancellation
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.diagnostics import Diagnostics
+from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.phases import PARKED
-from osprotocol._runtime.core.residence import Eviction
 from osprotocol._runtime.signals import Unwind
 
 abandoned: set[Any] = set()

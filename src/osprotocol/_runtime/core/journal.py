@@ -15,9 +15,9 @@ from osprotocol._lifecycle.state import Event
 from osprotocol._lifecycle.step_limits import STEP_WOKEN
 from osprotocol._runtime.core.attention import open_attention_request
 from osprotocol._runtime.core.branches import Branch, Wait
-from osprotocol._runtime.core.gate import StartBarrier
+from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.pacing import SLICE_S
-from osprotocol._runtime.core.residence import Eviction
+from osprotocol._runtime.core.start_barrier import StartBarrier
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.reader import JournalReader

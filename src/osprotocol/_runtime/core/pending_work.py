@@ -25,7 +25,7 @@ from __future__ import annotations
 from typing import Protocol
 
 from osprotocol._lifecycle.holds import is_overdue
-from osprotocol._runtime.core.gate import StartBarrier
+from osprotocol._runtime.core.start_barrier import StartBarrier
 from osprotocol._runtime.replay.cursor import ReplayCursor
 
 

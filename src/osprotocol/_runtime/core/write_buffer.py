@@ -18,8 +18,8 @@ from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.events import COMPLETIONS, LATE, POSTPONED
 from osprotocol._store.transaction import Operation, Transaction
-from osprotocol._values.annex import has_metadata
 from osprotocol._values.large import LARGE_BYTES, Large, placeholder_for
+from osprotocol._values.type_metadata import has_metadata
 from osprotocol.errors import FencedError, StoreError
 
 

@@ -25,9 +25,9 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import discard
 from osprotocol._runtime.core.branches import Branch, BranchGroup, Join, Wait, Withdrawn, hosted_code
 from osprotocol._runtime.core.cancellation import Straggler
-from osprotocol._runtime.core.gate import QUIET_ROUNDS
 from osprotocol._runtime.core.groups import stop
 from osprotocol._runtime.core.pools.running_steps import RunningStep
+from osprotocol._runtime.core.start_barrier import QUIET_ROUNDS
 from osprotocol._runtime.hosting.lineage import lineage, tracing_tasks
 from osprotocol._runtime.hosting.numbering import Numbering, subject_of_next
 from osprotocol._runtime.hosting.renumbering import Renumbered, Swaps, renumber

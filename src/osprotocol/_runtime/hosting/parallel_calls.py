@@ -14,7 +14,7 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 from osprotocol._lifecycle.formats import FINISHED_WORK
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.gate import QUIET_ROUNDS
+from osprotocol._runtime.core.start_barrier import QUIET_ROUNDS
 from osprotocol._runtime.hosting.hosted import Hosted, hosting, operation_branches
 
 T = TypeVar("T")

@@ -24,12 +24,12 @@ from osprotocol._runtime.signals import Unwind
 from osprotocol._store import messages
 from osprotocol._store.published import PUBLISHED
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.annex import notes_in
 from osprotocol._values.inspection.traversal import classes_in
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.large import is_large, large_value_in, with_last_field
 from osprotocol._values.redaction import SECRETS
 from osprotocol._values.serialization.untyped import dump_undeclared
+from osprotocol._values.type_metadata import notes_in
 from osprotocol.context import Call
 from osprotocol.errors import InvalidOptionError
 

@@ -11,8 +11,8 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.operations.matching.changed_types import check_type
 from osprotocol._runtime.operations.matching.recorded_calls import load
 from osprotocol._runtime.signals import Unwind
-from osprotocol._values.annex import has_metadata
 from osprotocol._values.serialization.provenance import provenance_of
+from osprotocol._values.type_metadata import has_metadata
 from osprotocol.errors import InvalidValueError
 
 _LONG_INPUT: Final = 2_048

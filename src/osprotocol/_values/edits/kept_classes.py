@@ -7,12 +7,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from osprotocol._values.annex import metadata_for, notes_in
 from osprotocol._values.edits.class_tree import ClassTree, spellings_of, to_layout, to_tree
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import decode
 from osprotocol._values.schemas.reader import Schema, child_branches, schemas_at
 from osprotocol._values.serialization.provenance import Provenance, provenance_of
+from osprotocol._values.type_metadata import metadata_for, notes_in
 
 Fits: TypeAlias = Callable[[Any, Schema], bool]
 """Whether JSON data fits a part of the schema."""

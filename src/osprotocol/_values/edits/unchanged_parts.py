@@ -7,12 +7,12 @@ from difflib import SequenceMatcher
 from itertools import zip_longest
 from typing import Any, Final
 
-from osprotocol._values.annex import Notes, metadata_for, metadata_of, notes_in
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import decode, encode
 from osprotocol._values.redaction import mark_of, with_mark, with_marks
 from osprotocol._values.serialization.provenance import provenance_of
 from osprotocol._values.serialization.restoration import may_depend_on_key_order
+from osprotocol._values.type_metadata import Notes, metadata_for, metadata_of, notes_in
 
 _ALIGNED_ITEMS: Final = 500
 """Longer lists are compared by position: aligning them takes quadratic time."""

@@ -11,7 +11,7 @@ from typing import Any
 
 from pydantic_core import SchemaValidator, core_schema
 
-from osprotocol._values.annex import Notes
+from osprotocol._values.type_metadata import Notes
 
 _DURATION = SchemaValidator(core_schema.timedelta_schema())
 

@@ -15,10 +15,10 @@ from pydantic import BaseModel
 from pydantic_core import TzInfo
 
 from osprotocol._foundation import limits
-from osprotocol._values.annex import Notes
 from osprotocol._values.inspection import columns
 from osprotocol._values.inspection.columns import FIELDS_SET_OF, IrregularError, Table, flat
 from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
+from osprotocol._values.type_metadata import Notes
 
 FLAT: Final = SCALARS | {bytes, date, timedelta, UUID}
 """The classes whose instances have nothing that `==` does not compare."""

@@ -21,7 +21,6 @@ from pydantic import ValidationError
 from pydantic_core import SchemaValidator, from_json, to_json
 
 from osprotocol._foundation import limits
-from osprotocol._values.annex import PROVENANCE, Notes, has_metadata, metadata_for, notes_in
 from osprotocol._values.frames import scalars
 from osprotocol._values.identity.sets import SETS, is_stand_in, with_former, with_sorted_sets
 from osprotocol._values.inspection.columns import without_collections
@@ -48,6 +47,7 @@ from osprotocol._values.serialization.substitution import (
     with_plain_times,
 )
 from osprotocol._values.serialization.write_errors import OR_CODEC, WRITE_ERRORS, unwritable
+from osprotocol._values.type_metadata import PROVENANCE, Notes, has_metadata, metadata_for, notes_in
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
 
 if TYPE_CHECKING:

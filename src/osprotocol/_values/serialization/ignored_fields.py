@@ -10,11 +10,11 @@ from typing import Any, NamedTuple, TypeAlias
 from pydantic import RootModel
 from pydantic_core import from_json, to_json
 
-from osprotocol._values.annex import metadata_for, without_metadata
 from osprotocol._values.inspection.kinds import parts_of
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.members import Field, Members
 from osprotocol._values.serialization.provenance import Provenance, name_of, provenance_of
+from osprotocol._values.type_metadata import metadata_for, without_metadata
 from osprotocol.errors import OSProtocolError
 
 _Field: TypeAlias = tuple[dict[str, Any], str]

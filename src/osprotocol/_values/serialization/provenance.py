@@ -20,11 +20,11 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from pydantic import RootModel
 
-from osprotocol._values.annex import PROVENANCE, Notes, metadata_for, metadata_of, notes_in
 from osprotocol._values.inspection.columns import address, flat
 from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
 from osprotocol._values.inspection.traversal import levels_of
 from osprotocol._values.redaction import SECRETS
+from osprotocol._values.type_metadata import PROVENANCE, Notes, metadata_for, metadata_of, notes_in
 
 Layout: TypeAlias = dict[str, Any]
 

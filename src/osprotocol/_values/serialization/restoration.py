@@ -45,12 +45,12 @@ from pydantic import BaseModel
 from pydantic_core import to_json
 
 from osprotocol._foundation.clock import unfrozen
-from osprotocol._values.annex import Notes
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.kinds import fields_of, kind_of, parts_of, set_field
 from osprotocol._values.iterators import Drained, Restored
 from osprotocol._values.serialization import binary
 from osprotocol._values.serialization.provenance import ORDER
+from osprotocol._values.type_metadata import Notes
 
 FROM_TEXT: Final[dict[type, Callable[[str], Any]]] = {
     UUID: UUID,

@@ -13,7 +13,6 @@ from pydantic import BaseModel
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import unfrozen
-from osprotocol._values.annex import Notes
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.columns import MANY, IrregularError
 from osprotocol._values.inspection.kinds import LIVE, SCALARS, fields_of, kind_of, kind_of_class
@@ -23,6 +22,7 @@ from osprotocol._values.problems import find_problem, path_of
 from osprotocol._values.serialization.binary import as_utf8
 from osprotocol._values.serialization.bulk_roundtrip import FLAT, SameColumns
 from osprotocol._values.serialization.restoration import class_note, details_of, label_of, restore_itself
+from osprotocol._values.type_metadata import Notes
 
 _MISSING: Any = object()
 

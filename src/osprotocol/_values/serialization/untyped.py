@@ -16,7 +16,6 @@ from pydantic import BaseModel, RootModel
 from pydantic_core import from_json, to_json
 
 from osprotocol._foundation import limits
-from osprotocol._values.annex import Notes, ValueWithMetadata, metadata_for, notes_in
 from osprotocol._values.attachments import attachment_of, link_of
 from osprotocol._values.frames import scalars
 from osprotocol._values.identity.sets import SETS, in_order, with_sorted_sets
@@ -35,6 +34,7 @@ from osprotocol._values.serialization.restoration import class_note, details_of,
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip
 from osprotocol._values.serialization.substitution import replace_parts, with_plain_times
 from osprotocol._values.serialization.write_errors import WRITE_ERRORS, unwritable
+from osprotocol._values.type_metadata import Notes, ValueWithMetadata, metadata_for, notes_in
 from osprotocol.documents import File, Link
 from osprotocol.errors import InvalidValueError, LimitExceededError
 

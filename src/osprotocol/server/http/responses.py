@@ -17,12 +17,12 @@ from starlette.responses import Response, StreamingResponse
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.encodings import as_utf8
-from osprotocol._values.annex import ValueWithMetadata
 from osprotocol._values.json import decode
 from osprotocol._values.large import WHOLE_BYTES, has_large_value
 from osprotocol._values.notes_field import LIST_FIELD, NOTES, metadata_in, with_notes, without_notes
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import problems_of
+from osprotocol._values.type_metadata import ValueWithMetadata
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import (
     CorruptDatabaseError,

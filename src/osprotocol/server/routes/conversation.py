@@ -11,9 +11,9 @@ from starlette.responses import Response
 from osprotocol import errors as e
 from osprotocol._client.responder import call_of
 from osprotocol._foundation import limits
-from osprotocol._values.annex import metadata_of, without_metadata
 from osprotocol._values.json import digest, encode
 from osprotocol._values.notes_field import with_notes
+from osprotocol._values.type_metadata import metadata_of, without_metadata
 from osprotocol.protocol._wire import TypeNotes, Wire
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow

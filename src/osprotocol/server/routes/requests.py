@@ -20,11 +20,11 @@ from osprotocol._lifecycle.request_checks import approval_request, approval_text
 from osprotocol._lifecycle.schema import as_shown, problems_of
 from osprotocol._lifecycle.votes import ambiguity, check_not_decided
 from osprotocol._store import successors
-from osprotocol._values.annex import ValueWithMetadata
 from osprotocol._values.attachments import detach, with_files
 from osprotocol._values.json import encode
 from osprotocol._values.notes_field import with_notes
 from osprotocol._values.problems import find_problem
+from osprotocol._values.type_metadata import ValueWithMetadata
 from osprotocol.documents import UNKNOWN_TYPE
 from osprotocol.engine import RequestFilter, every
 from osprotocol.protocol._wire import json_of

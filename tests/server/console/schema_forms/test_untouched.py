@@ -13,11 +13,11 @@ from pydantic import BaseModel, Field, SecretStr
 
 from osprotocol._lifecycle.edits import Editable
 from osprotocol._text.numbers import Mark
-from osprotocol._values.annex import notes_in
 from osprotocol._values.edits.unchanged_parts import with_notes_of, zones_in
 from osprotocol._values.json import decode, encode
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
+from osprotocol._values.type_metadata import notes_in
 from osprotocol.server.console.rendering import environment
 from osprotocol.server.console.schema_forms.entries import Entries
 from osprotocol.server.console.schema_forms.fields import Form

@@ -13,7 +13,7 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT, STABLE_REPLAY
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.annex import has_metadata
+from osprotocol._values.type_metadata import has_metadata
 from osprotocol.protocol.run import RunOptions
 from osprotocol.workflow import Workflow
 

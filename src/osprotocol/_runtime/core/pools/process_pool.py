@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._foundation.exit import STOP_NOTICE_S
-from osprotocol._runtime.core.gate import StartBarrier
 from osprotocol._runtime.core.pools.slots import Slots
+from osprotocol._runtime.core.start_barrier import StartBarrier
 
 if TYPE_CHECKING:
     from osprotocol._client.current import Target

@@ -19,9 +19,9 @@ from osprotocol._runtime.calls.describe import (
     old_child_digest,
 )
 from osprotocol._runtime.compat import first_release
-from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait, Withdrawn
+from osprotocol._runtime.core.outcome_queue import Moment
 from osprotocol._runtime.failures import note_items
 from osprotocol._runtime.operations.children.outcomes import (
     WITHDRAWN,

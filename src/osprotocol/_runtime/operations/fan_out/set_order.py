@@ -14,7 +14,7 @@ from osprotocol._runtime.operations.children.run_call import has_input
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.fingerprints import Fingerprint, format_fingerprint
-from osprotocol._values.annex import without_metadata
+from osprotocol._values.type_metadata import without_metadata
 from osprotocol.errors import InvalidOptionError, InvalidValueError
 from osprotocol.workflow import step_definition
 

@@ -13,11 +13,11 @@ from osprotocol._runtime.operations.requests.inputs import require_format_of_ans
 from osprotocol._runtime.operations.requests.wait import RequestWait
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.annex import metadata_of_field
 from osprotocol._values.json import decode, encode
 from osprotocol._values.redaction import ALL_SECRET, with_mark
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.declared_secrets import marked, secrets_of_type
+from osprotocol._values.type_metadata import metadata_of_field
 from osprotocol.errors import (
     InvalidValueError,
 )

@@ -33,12 +33,12 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._store import decisions
 from osprotocol._store.transaction import Transaction
 from osprotocol._text.changes import conversions_between, summary
-from osprotocol._values.annex import metadata_for, metadata_of, notes_in, without_metadata
 from osprotocol._values.attachments import WithFiles
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.identity.sets import unsorted
 from osprotocol._values.json import decode, encode
 from osprotocol._values.serialization.encrypted_fields import with_random_parts
+from osprotocol._values.type_metadata import metadata_for, metadata_of, notes_in, without_metadata
 from osprotocol.errors import (
     InvalidValueError,
     LimitExceededError,

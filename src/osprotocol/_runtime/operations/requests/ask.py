@@ -18,9 +18,9 @@ from osprotocol._runtime.calls.compare import misfit
 from osprotocol._runtime.calls.describe import Arguments, OperationCall, arguments_digest, serialized, shown
 from osprotocol._runtime.compat.rule_order import orders_of
 from osprotocol._runtime.core.accounting import account_for_unread, may_be_unread
-from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.outcome_queue import Moment
 from osprotocol._runtime.operations.chapters import reuse_request
 from osprotocol._runtime.operations.lookups import fetch, find
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, replay_outcome, take_reusable

@@ -22,9 +22,9 @@ from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._runtime.calls.describe import arguments_digest
 from osprotocol._runtime.compat import first_release
-from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.outcome_queue import Moment
 from osprotocol._runtime.operations.matching.changed_types import check_type
 from osprotocol._runtime.operations.matching.recorded_calls import load
 from osprotocol._runtime.operations.requests.ask import RequestCall, ask
@@ -32,11 +32,11 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.events import RUN
 from osprotocol._store import messages
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.annex import PROVENANCE, has_metadata, notes_in
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, needs_loading, value_in, with_last_field
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.provenance import provenance_of
+from osprotocol._values.type_metadata import PROVENANCE, has_metadata, notes_in
 from osprotocol.errors import (
     InputExpiredError,
     InvalidValueError,

@@ -10,9 +10,9 @@ from typing import Any
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.open_request import check_open_request_limit
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.outcome_queue import Moment
 from osprotocol._runtime.operations.lookups import find, look_up
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.interface import Reader

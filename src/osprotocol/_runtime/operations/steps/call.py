@@ -16,8 +16,8 @@ from osprotocol._runtime.core.pools.checkpoints import Checkpoints
 from osprotocol._runtime.operations.steps.single_use import Bookmarks, Originals, iterators_of, register_iterators
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import CallDetails, with_details, with_names
-from osprotocol._values.annex import has_metadata
 from osprotocol._values.large import LARGE_BYTES
+from osprotocol._values.type_metadata import has_metadata
 from osprotocol.errors import StepTimedOutError
 from osprotocol.workflow import StepDefinition
 

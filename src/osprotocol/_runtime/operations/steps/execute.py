@@ -22,9 +22,9 @@ from osprotocol._runtime.failures import traceback_of
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, load, replay_outcome
 from osprotocol._runtime.operations.matching.uncertain_calls import warn_of_new_id
 from osprotocol._runtime.operations.requests.unread_rejections import pass_rejections
-from osprotocol._runtime.operations.step_ending import Ending
 from osprotocol._runtime.operations.steps.call import StepCall
 from osprotocol._runtime.operations.steps.checkpoint import load_checkpoint
+from osprotocol._runtime.operations.steps.ending import Ending
 from osprotocol._runtime.operations.steps.failures import failure_of, record_of_failure
 from osprotocol._runtime.operations.steps.limit import (
     LimitedTries,

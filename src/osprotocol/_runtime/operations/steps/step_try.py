@@ -1,6 +1,6 @@
 """Executes one try of a step: on the event loop, in a thread or in a process, and under the step's timeouts.
 
-`Try` observes what happens to the function, and `step_ending.py` decides what that means.
+`Try` observes what happens to the function, and `ending.py` decides what that means.
 
 The engine interrupts a step by cancelling the asyncio task of its branch. The task outlives the try, and asyncio counts
 its cancels (`Task.cancelling`). That count is the only evidence that an async function has caught a `CancelledError`.
@@ -33,7 +33,10 @@ from osprotocol._runtime.core.spans import traced_try
 from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
 from osprotocol._runtime.failures import error_info
 from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.operations.step_ending import (
+from osprotocol._runtime.operations.steps.abandoned_threads import report_thread
+from osprotocol._runtime.operations.steps.call import StepCall
+from osprotocol._runtime.operations.steps.discarded_results import warn_earlier_retry
+from osprotocol._runtime.operations.steps.ending import (
     CancelCause,
     Ending,
     FunctionExit,
@@ -41,9 +44,6 @@ from osprotocol._runtime.operations.step_ending import (
     cancel_cause_of,
     ending_of,
 )
-from osprotocol._runtime.operations.steps.abandoned_threads import report_thread
-from osprotocol._runtime.operations.steps.call import StepCall
-from osprotocol._runtime.operations.steps.discarded_results import warn_earlier_retry
 from osprotocol._runtime.operations.steps.interruption import (
     is_worker_stopping,
     may_come_from_sigterm,

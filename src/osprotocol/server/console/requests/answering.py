@@ -15,8 +15,8 @@ from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol._services.accounts.open_requests import Obstacles
 from osprotocol._text.refusals import is_refusal
 from osprotocol._text.status import ending, excluded_from, outstanding, receipt, starters_text
-from osprotocol._values.annex import notes_in
 from osprotocol._values.edits.unchanged_parts import zones_in
+from osprotocol._values.type_metadata import notes_in
 from osprotocol.errors import InvalidAnswerError, NotPermittedError, OSProtocolError, RunNotFoundError
 from osprotocol.protocol.http import ApproveBody, DelegateBody, RespondBody, VoteBody
 from osprotocol.protocol.request import Request

@@ -3,8 +3,8 @@
 import pytest
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.core.agenda import Moment, OutcomeQueue
 from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.outcome_queue import Moment, OutcomeQueue
 from tests.runtime.rig import Rig
 
 

@@ -12,10 +12,10 @@ from osprotocol._introspection.cleanup import waits_with_timer
 from osprotocol._introspection.foreign_awaits import await_location
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.transition import timeout_at
-from osprotocol._runtime.core.gate import StartBarrier
 from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.pending_work import PendingWork
 from osprotocol._runtime.core.phases import Phase, Trigger
+from osprotocol._runtime.core.start_barrier import StartBarrier
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._store.transaction import Operation

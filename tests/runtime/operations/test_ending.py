@@ -4,7 +4,7 @@ from itertools import product
 
 import pytest
 
-from osprotocol._runtime.operations.step_ending import (
+from osprotocol._runtime.operations.steps.ending import (
     CancelCause,
     Ending,
     FunctionExit,

@@ -15,8 +15,8 @@ from osprotocol._foundation.clock import Timer
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.core.branches import Branch, BranchGroup, Wait
-from osprotocol._runtime.core.gate import StartBarrier
 from osprotocol._runtime.core.journal import Journal
+from osprotocol._runtime.core.start_barrier import StartBarrier
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._store.transaction import Operation
 

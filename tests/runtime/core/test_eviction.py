@@ -3,7 +3,7 @@
 import pytest
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.core.residence import Eviction
+from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.signals import Unwind
 from tests.runtime.rig import Rig
 
