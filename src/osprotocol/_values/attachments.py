@@ -66,7 +66,7 @@ class WithFiles(str):
 
 
 def with_files(text: str, contents: Mapping[str, bytes | None]) -> str:
-    """Return a payload's JSON with these file contents attached."""
+    """Return a payload's JSON with file contents attached, or the text itself if there are no contents."""
     if not contents:
         return text
     payload = WithFiles(text)
@@ -104,9 +104,8 @@ def link_of(value: Any) -> Link | None:
 def replaced(value: Any, replace: Callable[[dict[str, Any]], Any]) -> Any:
     """Return a copy of JSON data in which files and links are replaced.
 
-    Args:
-        replace: called with each object that has the key ``$file`` or ``$link``, valid or not. It returns the
-            replacement, or None to keep the object and search inside it.
+    `replace` is called with each object that has the key ``$file`` or ``$link``, valid or not. It returns the
+    replacement, or None to keep the object and search inside it.
     """
     if type(value) is list:
         return [replaced(item, replace) for item in value]

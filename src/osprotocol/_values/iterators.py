@@ -141,6 +141,7 @@ class Allowance:
         compressed originals, or their memory would not be freed.
 
         Args:
+            values: the items of a batch, or one column of their parts.
             ancestor_ids: the addresses of the containers that hold these values, to detect cycles.
         """
         classes: list[Any] = list(set(map(type, values)))

@@ -54,7 +54,7 @@ def with_loaded_value(text: str, data: bytes) -> Large:
 
 
 def placeholder_for(data: bytes) -> Large:
-    """Return the placeholder for a value's JSON, with that JSON attached. Its preview has no declared secret."""
+    """Return the placeholder for a value's JSON, with that JSON attached. The preview masks declared secrets."""
     return with_loaded_value(text_of(digest(data), len(data), hide(preview_of(data), mark_of(data))), data)
 
 
@@ -130,10 +130,7 @@ def placeholder_in(text: str) -> str:
 def value_in(text: str, name: str) -> str | bytes:
     """Return the JSON of the value in a record that `with_last_field` built, with its type metadata.
 
-    A large value must already be loaded.
-
-    Args:
-        name: the key of the record's last field.
+    `name` is the key of the record's last field. A large value must already be loaded.
     """
     # Decoding drops the type metadata, which stands just before the record's closing brace.
     return text.data if isinstance(text, Large) else encode(decode(text)[name]) + metadata_of(text[:-1])

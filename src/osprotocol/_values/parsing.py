@@ -23,6 +23,7 @@ def parse(
     """Parse untrusted JSON text, and return its data.
 
     Args:
+        data: the text, or its UTF-8 bytes.
         value_name: how errors name the value, for example "body".
         limit: the maximum size in bytes.
         limit_name: how errors name that limit.

@@ -63,9 +63,8 @@ def _items_in(array: str) -> Iterator[Any]:
 def shortened(problems: Sequence[tuple[str, str]], *, is_complete: bool = True) -> Problems:
     """Return all problems, or the first few and a count if there are more than `MAX_LISTED`.
 
-    Args:
-        is_complete: False if the search for problems stopped early. The list is then always shortened, and its count
-            says "or more".
+    Pass ``is_complete=False`` if the search for problems stopped early. The list is then always shortened, and its
+    count says "or more".
     """
     if is_complete and len(problems) <= MAX_LISTED:
         return tuple(problems)
@@ -104,8 +103,8 @@ def path_to(path: str, key: object) -> str:
 def find_problem(value: Any, path: str = "$", depth: int = 0, *, allows_binary: bool = False) -> tuple[str, str] | None:
     """Return the problem of the first part of a Python value that cannot be stored as JSON, or None.
 
-    Args:
-        allows_binary: whether the enclosing model encodes bytes, for example as base64, so that they need not be UTF-8.
+    The other arguments serve the recursion. `allows_binary` says that the enclosing model encodes bytes, for example as
+    base64, so that they need not be UTF-8.
     """
     # An empty list or dict adds a level of nesting, but has no child at which the first test would notice that.
     if depth > limits.JSON_DEPTH or (depth == limits.JSON_DEPTH and isinstance(value, list | dict) and not value):

@@ -7,11 +7,11 @@ The *branches* of a part of a value are all the subschemas that may describe it;
 
 Who sees what:
 
-* `redact_text` and ``redact(value, fully=False)`` hide token formats. They apply to everyone, in log lines, the views
-of steps and events, error texts and the audit log. * ``redact(value, fully=True)`` also hides values whose name or
-schema marks them as secret. It applies to users who have only the viewer role (`sees_redacted`), and also covers
-inputs, results, payloads, answers and logs. * An approval's payload is shown unredacted to anyone who may vote on it,
-and a result to anyone above a viewer.
+- `redact_text` and ``redact(value, fully=False)`` hide token formats. They apply to everyone, in log lines, the views
+  of steps and events, error texts and the audit log.
+- ``redact(value, fully=True)`` also hides values whose name or schema marks them as secret. It applies to users who
+  have only the viewer role (`sees_redacted`), and also covers inputs, results, payloads, answers and logs.
+- An approval's payload is shown unredacted to anyone who may vote on it, and a result to anyone above a viewer.
 """
 
 from __future__ import annotations
@@ -149,9 +149,9 @@ def hide(value: Any, schema: Schema | None, branches: list[Schema] | None = None
     Unlike `redact`, this ignores token formats and names.
 
     Args:
+        value: the whole value, or a part of it if `branches` is given.
         schema: the JSON Schema or secrets schema of the whole value.
-        branches: for the recursion, the subschemas that describe `value`. None stands for the root, and an empty list
-            for a part that the schema does not describe.
+        branches: the subschemas that describe that part; empty if the schema says nothing about it.
     """
     if not schema or value is None or branches == []:
         return value
@@ -192,9 +192,8 @@ def secrecy_of_name(name: str) -> str | None:
 def _redact(value: Any, fully: bool, branches: list[Schema], root: Schema, depth: int) -> Any:
     """Redact one part of a value, and return the same object if nothing in it is secret.
 
-    Args:
-        branches: the subschemas that describe this part; empty if no schema applies.
-        root: the schema of the whole value, in which references are resolved.
+    `branches` are the subschemas that describe this part, and are empty if no schema applies. `root` is the schema of
+    the whole value, in which references are resolved.
     """
     if depth > _MAX_DEPTH or (branches and value is not None and is_declared_secret(branches)):
         return MASK

@@ -52,6 +52,7 @@ def sampled_problems(
     Pydantic returns only all errors at once, which costs more than validating a sample of plain values.
 
     Args:
+        error: the error from validating the whole value.
         get_value: returns the invalid value. It is called only if a sample is needed.
         validate: the function that raised `error`. It is called again, so it must not run user code.
     """

@@ -1,4 +1,18 @@
-"""The classes in a JSON value as a tree. Unlike the columns of a layout, its parts can be moved one by one."""
+"""Converts between two ways of saying which classes the objects in a JSON value have: a layout and a tree.
+
+Type metadata stores the classes as a *layout*, which `serialization/provenance.py` defines. A layout describes a
+*column* of values at once, such as all items of a list, so it is compact but cannot follow a single item that an edit
+moves. `kept_classes.py` therefore converts it to a `ClassTree`, changes that, and converts it back.
+
+A *record* is a model or dataclass. The keys of a layout, called labels here, are:
+
+    a class name   the records of that class, with a layout for each field that holds further records
+    KEYS           the same for the keys of a small outermost dict
+    ITEMS          the layout of the items of all other containers, as one column
+    ORDER          in a mixed column, the index of each value's label; -1 for none
+
+For example, the layout of ``[Cat(), Dog()]`` is ``{"*": {"Cat": {}, "Dog": {}, "?": [0, 1]}}``.
+"""
 
 from __future__ import annotations
 
@@ -13,18 +27,29 @@ from osprotocol._values.serialization.provenance import ITEMS, KEYS, ORDER, Layo
 
 @dataclass(slots=True)
 class ClassTree:
-    """The name of a value's class, empty if it is no record, and the trees of its parts by key or index."""
+    """The classes in a JSON value, as a tree of the same shape as the value.
+
+    Attributes:
+        name: the name of the value's class; empty if the value is not a record.
+        parts: the trees of the value's fields or items, by JSON key or index.
+    """
 
     name: str = ""
     parts: dict[Any, ClassTree] = field(default_factory=dict)
 
     def at(self, key: str | int) -> ClassTree:
-        """The tree of a part; empty if nothing is known of it."""
+        """Return the tree of a field or item, or a new empty tree if nothing is known about that part."""
         return self.parts.get(key) or ClassTree()
 
 
 class _Cell(NamedTuple):
-    """One value of a column."""
+    """One value of a column.
+
+    Attributes:
+        data: the value's JSON data.
+        tree: the tree to fill with the value's classes.
+        schemas: the subschemas that may describe the value.
+    """
 
     data: Any
     tree: ClassTree
@@ -32,67 +57,77 @@ class _Cell(NamedTuple):
 
 
 def keys_of(data: Any) -> Iterable[Any]:
-    """The keys of a JSON object or the indexes of a list; none for a scalar."""
+    """Return the keys of a JSON object or the indexes of a list. A scalar has none."""
     if isinstance(data, list):
         return range(len(data))
     return data if isinstance(data, dict) else ()
 
 
 def to_tree(data: Any, layout: Mapping[str, Any], schema: Schema) -> ClassTree:
-    """The classes that a layout gives to JSON data. The schema supplies the aliases of fields."""
+    """Return the tree of classes that a layout assigns to JSON data. The schema supplies the aliases of fields."""
     tree = ClassTree()
     _fill([_Cell(data, tree, schemas_at(schema))], layout, schema)
     return tree
 
 
 def _fill(column: list[_Cell], layout: Mapping[str, Any], root: Schema) -> None:
-    """Name the classes of a column and of those below it, in the order in which `Members.tag` reads a layout."""
+    """Fill in the trees of a column and, recursively, those of the columns of its parts.
+
+    The values must be visited in the same order as in `Members.tag`, which applies a layout when a value is loaded.
+    `root` is the schema of the whole value.
+    """
     labels = list(layout)
     order = layout.get(ORDER, [0] * len(column))
     if not layout or len(order) != len(column):
-        return  # a serializer of the user's has written something else
-    below = defaultdict[tuple[str, str], list[_Cell]](list)
-    for cell, position in zip(column, order, strict=True):
-        label = labels[position]
+        return  # there are no records, or a user's serializer has changed the shape of the JSON
+    child_columns = defaultdict[tuple[str, str], list[_Cell]](list)
+    for cell, label_index in zip(column, order, strict=True):
+        # The index -1 selects ORDER, which is the last key, so such a value is skipped.
+        label = labels[label_index]
         if label == ITEMS:
-            below[label, ""] += [_part(cell, key, root) for key in keys_of(cell.data)]
+            child_columns[label, ""] += [_part(cell, key, root) for key in keys_of(cell.data)]
         elif label != ORDER and isinstance(cell.data, dict):
             cell.tree.name = "" if label == KEYS else label
             for name in layout[label]:
-                below[label, name].append(_part(cell, _key_of_field(cell, name), root))
-    for (label, name), inner in below.items():
-        _fill(inner, layout[label] if label == ITEMS else layout[label][name], root)
+                child_columns[label, name].append(_part(cell, _key_of_field(cell, name), root))
+    for (label, name), child_column in child_columns.items():
+        _fill(child_column, layout[label] if label == ITEMS else layout[label][name], root)
 
 
 def _part(cell: _Cell, key: Any, root: Schema) -> _Cell:
+    """Return the cell for a field or item of a cell, and add its tree to the parent's tree."""
     data = cell.data.get(key) if isinstance(cell.data, dict) else cell.data[key]
     return _Cell(data, cell.tree.parts.setdefault(key, ClassTree()), child_branches(cell.schemas, key, root))
 
 
 def _key_of_field(cell: _Cell, name: str) -> str:
+    """Return the key under which a field appears in a cell's JSON, which may be an alias."""
     return next((key for key in spellings_of(name, cell.schemas) if key in cell.data), name)
 
 
 def spellings_of(key: str, schemas: list[Schema]) -> list[str]:
-    """A key of an object, followed by the other keys that are read as the same field."""
-    found = [key]
+    """Return an object's key, followed by all keys that are read as the same field. The list may have duplicates."""
+    spellings = [key]
     for schema in schemas:
         property_by_alias = schema.get(OTHER_NAMES, {})
-        shown = property_by_alias.get(key, key)
-        found += [shown, *(alias for alias in property_by_alias if property_by_alias[alias] == shown)]
-    return found
+        property_name = property_by_alias.get(key, key)
+        spellings += [
+            property_name,
+            *(alias for alias in property_by_alias if property_by_alias[alias] == property_name),
+        ]
+    return spellings
 
 
 def to_layout(column: list[tuple[Any, ClassTree]]) -> Layout:
-    """The layout of JSON values, each with its classes."""
+    """Return the layout of a column, given as pairs of JSON data and its tree. It is empty if there are no records."""
     labels = [tree.name or ITEMS for _, tree in column]
     layout: Layout = {}
     for label in sorted(set(labels)):
-        group = [cell for cell, own in zip(column, labels, strict=True) if own == label]
+        group = [cell for cell, cell_label in zip(column, labels, strict=True) if cell_label == label]
         if label != ITEMS:
             layout[label] = _layout_of_fields(group)
-        elif inner := to_layout([(data[key], tree.at(key)) for data, tree in group for key in keys_of(data)]):
-            layout[ITEMS] = inner
+        elif item_layout := to_layout([(data[key], tree.at(key)) for data, tree in group for key in keys_of(data)]):
+            layout[ITEMS] = item_layout
     if layout and len(set(labels)) > 1:
         position_by_label = {label: position for position, label in enumerate(layout)}
         layout[ORDER] = [position_by_label.get(label, -1) for label in labels]
@@ -100,6 +135,7 @@ def to_layout(column: list[tuple[Any, ClassTree]]) -> Layout:
 
 
 def _layout_of_fields(records: list[tuple[Any, ClassTree]]) -> Layout:
+    """Return the layout of each field that holds further records, for a column of records of one class."""
     keys = sorted({key for _, tree in records for key in tree.parts})
     layouts = {key: to_layout([(data.get(key), tree.at(key)) for data, tree in records]) for key in keys}
     return {key: layout for key, layout in layouts.items() if layout}

@@ -1,4 +1,9 @@
-"""Computed fields in an edited value. Only the type can compute them, so an edit must not leave their old values."""
+"""Replaces the computed fields that an approver's edit has made stale.
+
+A pydantic ``computed_field``, such as an order's total, is written to JSON but never read. The process that accepts an
+edit has only the JSON Schema, and so cannot recompute the field. Other approvers must not see the old total beside new
+items, so the field shows `PENDING` instead.
+"""
 
 from __future__ import annotations
 
@@ -10,39 +15,54 @@ from osprotocol._values.identity.content import canonical
 from osprotocol._values.schemas.reader import COMPUTED, schemas_at
 
 PENDING: Final = "(computed after approval)"
+"""The text that approvers see in place of a computed field whose object was edited."""
 
 Path = tuple[str | int, ...]
 
 
-def without_stale(edited: Any, asked: Any, schema: Mapping[str, Any]) -> Any:
-    """An edited JSON value in which each computed field has its first value, or `PENDING` if its object was changed."""
+def without_stale(edited: Any, original: Any, schema: Mapping[str, Any]) -> Any:
+    """Return edited JSON data in which no computed field is stale.
+
+    A computed field gets its original value if nothing else in its object has changed, and `PENDING` otherwise.
+    Whatever the approver sent for the field itself is ignored.
+
+    Args:
+        edited: the payload as the approver has changed it.
+        original: the payload that the run asked about.
+        schema: the payload's JSON Schema, which lists computed fields under `COMPUTED`.
+    """
 
     def computed_at(path: Path) -> set[str]:
         branches = schemas_at(schema, path)
-        listed = [name for one in branches if isinstance(names := one.get(COMPUTED), list) for name in names]
-        declared = {name for one in branches if isinstance(fields := one.get("properties"), dict) for name in fields}
+        listed = [name for branch in branches if isinstance(names := branch.get(COMPUTED), list) for name in names]
+        declared = {
+            name for branch in branches if isinstance(fields := branch.get("properties"), dict) for name in fields
+        }
+        # Another member of a union may have an ordinary field of the same name, which approvers can edit.
         return {name for name in listed if isinstance(name, str)} - declared
 
-    def inputs(value: Any, path: Path) -> Any:
+    def without_computed(value: Any, path: Path) -> Any:
         if isinstance(value, list):
-            return [inputs(item, (*path, index)) for index, item in enumerate(value)]
+            return [without_computed(item, (*path, index)) for index, item in enumerate(value)]
         if not isinstance(value, dict):
             return value
         computed = computed_at(path)
-        return {key: inputs(part, (*path, key)) for key, part in value.items() if key not in computed}
+        return {key: without_computed(part, (*path, key)) for key, part in value.items() if key not in computed}
 
-    def merged(new: Any, old: Any, path: Path) -> Any:
+    def merge(new: Any, old: Any, path: Path) -> Any:
         if not isinstance(new, dict | list):
             return new
-        new_inputs, old_inputs = inputs(new, path), inputs(old, path)
+        new_inputs, old_inputs = without_computed(new, path), without_computed(old, path)
         if canonical(new_inputs) == canonical(old_inputs):
             return old
         if isinstance(new, list):
             pairs = paired_items(old_inputs if isinstance(old, list) else [], new_inputs)
-            olds = {at: old[was] for was, at in pairs if was is not None}
-            return [merged(item, olds.get(at), (*path, at)) for at, item in enumerate(new)]
-        before, computed = old if isinstance(old, dict) else {}, computed_at(path)
-        fields = {key: merged(part, before.get(key), (*path, key)) for key, part in new.items()}
-        return fields | {key: PENDING for key in (*before, *new) if key in computed}
+            old_by_new_index = {new_index: old[old_index] for old_index, new_index in pairs if old_index is not None}
+            return [
+                merge(item, old_by_new_index.get(new_index), (*path, new_index)) for new_index, item in enumerate(new)
+            ]
+        old_fields, computed = old if isinstance(old, dict) else {}, computed_at(path)
+        fields = {key: merge(part, old_fields.get(key), (*path, key)) for key, part in new.items()}
+        return fields | {key: PENDING for key in (*old_fields, *new) if key in computed}
 
-    return merged(edited, asked, ())
+    return merge(edited, original, ())

@@ -1,4 +1,13 @@
-"""Carries the classes of a value over to an edit in plain JSON, so that a union does not choose its members anew."""
+"""Carries the classes of a payload over to an edited version that arrives as plain JSON.
+
+If a type has a union such as ``Refund | Charge`` whose members accept the same JSON, only the type metadata says which
+class an object had. An edit from the console or the CLI has no metadata, so pydantic would choose again, and could turn
+a refund into a charge. This module matches the edited objects with the original ones, and copies the class wherever the
+match is clear. An object without a clear match gets no class, which leaves the choice to the union.
+
+A *record* is a model or dataclass. A value's `Provenance` is the part of its type metadata that names its classes, in a
+compact *layout*. `class_tree.py` converts that to a tree.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +24,14 @@ from osprotocol._values.serialization.provenance import Provenance, provenance_o
 from osprotocol._values.type_metadata import metadata_for, notes_in
 
 Fits: TypeAlias = Callable[[Any, Schema], bool]
-"""Whether JSON data fits a part of the schema."""
+"""A function that returns whether JSON data is valid for a subschema."""
 
 
 def has_union_of_records(schema: Any) -> bool:
-    """Whether a union in a schema has several members that may be or hold records. ``Order | None`` has one."""
+    """Return whether any union in a schema has several members that may be or contain records.
+
+    ``Order | None`` has only one, so its class is never ambiguous.
+    """
     if isinstance(schema, list):
         return any(map(has_union_of_records, schema))
     if not isinstance(schema, dict):
@@ -35,121 +47,173 @@ def _may_hold_record(member: Any) -> bool:
 
 
 def with_classes_of(before: str, after: str, schema: Schema, fits: Fits) -> str:
-    """The JSON of an edited value, with the earlier classes of the records for which it names none itself."""
-    earlier = provenance_of(before)
-    if not earlier.layout:
+    """Return the stored text of an edited value, with the classes of the previous version added to its metadata.
+
+    Classes that the edit names itself, as one from Python code does, take precedence.
+
+    Args:
+        before: the JSON of the previous version, with its type metadata.
+        after: the JSON of the edited version, with any type metadata.
+        schema: the JSON Schema of the value's type.
+        fits: validates data against a subschema.
+    """
+    old_provenance = provenance_of(before)
+    if not old_provenance.layout:
         return after
-    own = provenance_of(after)
+    new_provenance = provenance_of(after)
     old, new = decode(before), decode(after)
     try:
-        tree = to_tree(new, own.layout, schema)
-        named = to_layout([(new, tree)])
-        _Edit(schema, earlier, fits).carry(old, new, to_tree(old, earlier.layout, schema), tree, schemas_at(schema))
-        bases = {**earlier.bases_by_class, **own.bases_by_class}
+        tree = to_tree(new, new_provenance.layout, schema)
+        initial_layout = to_layout([(new, tree)])
+        _Edit(schema, old_provenance, fits).carry(
+            old, new, to_tree(old, old_provenance.layout, schema), tree, schemas_at(schema)
+        )
+        bases = {**old_provenance.bases_by_class, **new_provenance.bases_by_class}
         notes = notes_in(after)
     except (ValueError, TypeError, LookupError, AttributeError):
-        return after  # whoever loads the value reports a damaged annex
+        return after  # the metadata is damaged, which is reported when the value is loaded
     layout = to_layout([(new, tree)])
-    if layout == named:
+    if layout == initial_layout:
         return after
-    return after.rstrip() + metadata_for(notes | own._replace(layout=layout, bases_by_class=bases).as_notes())
+    return after.rstrip() + metadata_for(
+        notes | new_provenance._replace(layout=layout, bases_by_class=bases).as_notes()
+    )
 
 
 @dataclass(frozen=True, slots=True)
 class _Edit:
-    """Decides which classes survive an edit of a value with this schema and provenance."""
+    """Decides which classes survive one edit.
+
+    Attributes:
+        root: the JSON Schema of the whole value.
+        earlier: the provenance of the previous version.
+        fits: validates data against a subschema.
+    """
 
     root: Schema
     earlier: Provenance
     fits: Fits
 
-    def carry(self, old: Any, new: Any, source: ClassTree, target: ClassTree, schemas: list[Schema]) -> None:
-        """Add to `target`, the classes of `new`, those of `old` that still hold."""
-        if target.name or source == ClassTree():
-            return  # an instance has its own classes throughout
-        origins: dict[Any, Any] = {}
-        if isinstance(old, list) and isinstance(new, list):
-            origins = _origins_of_items(old, new, source)
-        elif isinstance(old, dict) and isinstance(new, dict) and self._keeps_class(old, new, source.name, schemas):
-            target.name = source.name
-            origins = {key: was for key in new for was in reversed(spellings_of(key, schemas)) if was in old}
-        for key, was in origins.items():
-            part = target.parts.setdefault(key, ClassTree())
-            self.carry(old[was], new[key], source.at(was), part, child_branches(schemas, key, self.root))
+    def carry(self, old: Any, new: Any, old_tree: ClassTree, new_tree: ClassTree, schemas: list[Schema]) -> None:
+        """Copy the classes that still apply from `old_tree` to `new_tree`, recursively.
 
-    def _keeps_class(self, old: dict[str, Any], new: dict[str, Any], name: str, schemas: list[Schema]) -> bool:
-        if not name or canonical(old) == canonical(new):
+        `old` and `new` are the same part of the value before and after the edit, and `schemas` are the subschemas that
+        may describe that part.
+        """
+        if new_tree.name or old_tree == ClassTree():
+            return  # the edit names the classes of this whole part itself, or there are none to copy
+        old_key_by_new_key: dict[Any, Any] = {}
+        if isinstance(old, list) and isinstance(new, list):
+            old_key_by_new_key = _origins_of_items(old, new, old_tree)
+        elif isinstance(old, dict) and isinstance(new, dict) and self._keeps_class(old, new, old_tree.name, schemas):
+            new_tree.name = old_tree.name
+            # The edit may use another alias of a field. The last match wins, so `reversed` prefers the same key.
+            old_key_by_new_key = {
+                key: old_key for key in new for old_key in reversed(spellings_of(key, schemas)) if old_key in old
+            }
+        for key, old_key in old_key_by_new_key.items():
+            child_tree = new_tree.parts.setdefault(key, ClassTree())
+            self.carry(
+                old[old_key], new[key], old_tree.at(old_key), child_tree, child_branches(schemas, key, self.root)
+            )
+
+    def _keeps_class(self, old: dict[str, Any], new: dict[str, Any], class_name: str, schemas: list[Schema]) -> bool:
+        """Return whether an edited object still belongs to its previous class.
+
+        It does if it still fits that class, and has not gained a field of another member of the union that it also
+        fits. An object without a class always passes, so that the records inside it are compared.
+        """
+        if not class_name or canonical(old) == canonical(new):
             return True
         members = [schema for schema in schemas if "properties" in schema]
-        # Where the schema has the class under another name, it may be any member that the old data fits.
-        own = self._named(name, members) or [member for member in members if self.fits(old, member)]
-        if not all(self.fits(new, member) for member in own):
+        # If the schema has the class under another name, it may be any member that the old data fits.
+        previous_members = self._named(class_name, members) or [member for member in members if self.fits(old, member)]
+        if not all(self.fits(new, member) for member in previous_members):
             return False
         # A class ignores unknown keys, so the edit fits it even if it has added the fields of another member.
-        foreign = [key for key in new.keys() - old.keys() if not _declaring(key, own)]
-        return not any(self.fits(new, member) for key in foreign for member in _declaring(key, members))
+        foreign_keys = [key for key in new.keys() - old.keys() if not _declaring(key, previous_members)]
+        return not any(self.fits(new, member) for key in foreign_keys for member in _declaring(key, members))
 
-    def _named(self, name: str, members: list[Schema]) -> list[Schema]:
+    def _named(self, class_name: str, members: list[Schema]) -> list[Schema]:
         """The members for a class, or else for the nearest of its bases."""
-        for qualified in self.earlier.lineage_of(name):
-            short = qualified.rpartition(".")[2]
-            if (definition := self.root.get("$defs", {}).get(short)) in members:
+        for qualified_name in self.earlier.lineage_of(class_name):
+            short_name = qualified_name.rpartition(".")[2]
+            if (definition := self.root.get("$defs", {}).get(short_name)) in members:
                 return [definition]
         return []
 
 
 def _declaring(key: str, members: list[Schema]) -> list[Schema]:
+    """Return the members of a union that have a field with this key, as its name or an alias."""
     return [member for member in members if member["properties"].keys() & spellings_of(key, [member])]
 
 
-def _origins_of_items(old: list[Any], new: list[Any], classes: ClassTree) -> dict[int, int]:
-    """By its new position, the old position of each item whose classes are not in doubt."""
+def _origins_of_items(old: list[Any], new: list[Any], old_tree: ClassTree) -> dict[int, int]:
+    """Map the new index of each list item to its old index, leaving out the items whose class would be a guess.
+
+    If the list has kept its length and no item has moved unchanged, the items are matched by position. Otherwise only
+    unchanged items are matched, by content.
+    """
     old_texts, new_texts = list(map(canonical, old)), list(map(canonical, new))
     if len(old) == len(new):
-        changed = {at for at, text in enumerate(new_texts) if text != old_texts[at]}
-        has_moved = {old_texts[at] for at in changed} & {new_texts[at] for at in changed}
-        if not has_moved:
-            doubtful = changed - _edited_in_place(old, new, sorted(changed), classes)
-            return {at: at for at in range(len(new)) if at not in doubtful}
-    return _origins_by_content(old_texts, new_texts, classes)
+        changed = {index for index, text in enumerate(new_texts) if text != old_texts[index]}
+        moved_texts = {old_texts[index] for index in changed} & {new_texts[index] for index in changed}
+        if not moved_texts:
+            uncertain = changed - _edited_in_place(old, new, sorted(changed), old_tree)
+            return {index: index for index in range(len(new)) if index not in uncertain}
+    return _origins_by_content(old_texts, new_texts, old_tree)
 
 
-def _edited_in_place(old: list[Any], new: list[Any], changed: list[int], classes: ClassTree) -> set[int]:
-    """Those of the changed items that cannot have traded places with one of another class."""
-    if _are_alike(changed, classes):
+def _edited_in_place(old: list[Any], new: list[Any], changed: list[int], old_tree: ClassTree) -> set[int]:
+    """Return the indexes among `changed` whose items cannot have traded places with an item of another class.
+
+    That holds for all of them if they had the same classes. Otherwise an item must have kept a field value that only it
+    had among the changed items, such as ``"id": 7``, and have no such value of another item.
+    """
+    if _are_alike(changed, old_tree):
         return set(changed)
-    owners = defaultdict[bytes, list[int]](list)
-    for at in changed:
-        for field in _fields_of(old[at]):
-            owners[field].append(at)
-    # A field that only one item had, such as an id, identifies it.
-    unique = {field: positions[0] for field, positions in owners.items() if len(positions) == 1}
-    return {at for at in changed if {unique[field] for field in _fields_of(new[at]) if field in unique} == {at}}
+    indexes_by_field = defaultdict[bytes, list[int]](list)
+    for index in changed:
+        for field in _fields_of(old[index]):
+            indexes_by_field[field].append(index)
+    index_by_unique_field = {field: indexes[0] for field, indexes in indexes_by_field.items() if len(indexes) == 1}
+    return {
+        index
+        for index in changed
+        if {index_by_unique_field[field] for field in _fields_of(new[index]) if field in index_by_unique_field}
+        == {index}
+    }
 
 
 def _fields_of(item: Any) -> list[bytes]:
+    """Return the canonical JSON of each (key, value) pair of an object. Any other value has none."""
     return [canonical([key, part]) for key, part in item.items()] if isinstance(item, dict) else []
 
 
-def _origins_by_content(old_texts: list[bytes], new_texts: list[bytes], classes: ClassTree) -> dict[int, int]:
-    """Pair equal items. Of equal ones with different classes, nothing says which was removed or copied."""
+def _origins_by_content(old_texts: list[bytes], new_texts: list[bytes], old_tree: ClassTree) -> dict[int, int]:
+    """Map new indexes to the old indexes of equal items, given the canonical JSON of each item.
+
+    If equal items had different classes and their number has changed, nothing says which was removed or copied, so they
+    are left out.
+    """
     old_positions = _positions_by_text(old_texts)
     origins: dict[int, int] = {}
     for text, positions in _positions_by_text(new_texts).items():
         candidates = old_positions.get(text, [])
         if len(candidates) == len(positions):
             origins.update(zip(positions, candidates, strict=True))
-        elif candidates and _are_alike(candidates, classes):
+        elif candidates and _are_alike(candidates, old_tree):
             origins.update(dict.fromkeys(positions, candidates[0]))
     return origins
 
 
 def _positions_by_text(texts: list[bytes]) -> dict[bytes, list[int]]:
     positions: dict[bytes, list[int]] = {}
-    for at, text in enumerate(texts):
-        positions.setdefault(text, []).append(at)
+    for position, text in enumerate(texts):
+        positions.setdefault(text, []).append(position)
     return positions
 
 
-def _are_alike(positions: list[int], classes: ClassTree) -> bool:
-    return all(classes.at(at) == classes.at(positions[0]) for at in positions)
+def _are_alike(positions: list[int], old_tree: ClassTree) -> bool:
+    """Return whether the items at these positions all had the same classes, including those of their parts."""
+    return all(old_tree.at(position) == old_tree.at(positions[0]) for position in positions)

@@ -1,4 +1,10 @@
-"""Undoes a second validation: reading a record back runs its validators again, and some change a value every time."""
+"""Undoes the second validation of the fields that an approver has not touched.
+
+An editable payload is written to JSON and loaded again, which runs the validators of its records (models and
+dataclasses) a second time. Some validators change a value every time, for example by adding a tax. The workflow would
+then get a value that nobody approved, so untouched fields are put back as the code passed them. `inspection/kinds.py`
+defines the kinds of values, such as "atom" and "record".
+"""
 
 from __future__ import annotations
 
@@ -11,38 +17,62 @@ from osprotocol._values.serialization.roundtrip import is_equal
 from osprotocol._values.serialization.substitution import with_parts
 
 
-def with_untouched(edited: Any, asked: Any, given: Any, *, is_in_record: bool = False) -> Any:
-    """An edited value in which the untouched fields of records are as they were given; `edited` itself if all are.
+def with_untouched(edited: Any, reloaded: Any, original: Any, *, is_in_record: bool = False) -> Any:
+    """Return an edited value in which the untouched fields of records have their original values.
+
+    If nothing needs to be put back, the result is `edited` itself. Otherwise the affected containers are copied.
 
     Args:
-        edited: read from the edited JSON.
-        asked: read from the JSON of `given`.
-        given: the value before it was written. Only its records count as validated.
-        is_in_record: whether these are parts of a record.
+        edited: the value loaded from the edited JSON.
+        reloaded: the value loaded from the unedited JSON. A part of `edited` that equals it counts as untouched.
+        original: the value that the code passed. Only the parts inside its records were already validated.
+        is_in_record: whether these three values are inside a record.
     """
-    if not type(edited) is type(asked) is type(given) or is_equal(asked, given):
+    # There is nothing to undo if the values are not comparable, or if loading has changed nothing.
+    if not type(edited) is type(reloaded) is type(original) or is_equal(reloaded, original):
         return edited
     kind = kind_of(edited)
-    if is_in_record and (edited is asked or is_equal(edited, asked)) and kind in ("atom", "set"):
-        return given
+    if is_in_record and (edited is reloaded or is_equal(edited, reloaded)) and kind in ("atom", "set"):
+        return original
     if kind not in ("record", "mapping", "sequence"):
         return edited
-    new, old, first = dict(parts_of(edited)), dict(parts_of(asked)), dict(parts_of(given))
-    if old.keys() != first.keys():  # a validator adds or removes parts
-        return given if is_in_record and is_equal(edited, asked) else edited
+    edited_parts, reloaded_parts, original_parts = (
+        dict(parts_of(edited)),
+        dict(parts_of(reloaded)),
+        dict(parts_of(original)),
+    )
+    if reloaded_parts.keys() != original_parts.keys():  # a validator adds or removes parts, so they cannot be paired
+        return original if is_in_record and is_equal(edited, reloaded) else edited
     is_in_record |= kind == "record"
-    pairs = _pairs(new, old) if kind == "sequence" else ((key, key) for key in new if key in old)
-    parts = {key: with_untouched(new[key], old[was], first[was], is_in_record=is_in_record) for key, was in pairs}
-    changed = {key: part for key, part in parts.items() if part is not new[key]}
+    pairs = (
+        _pairs(edited_parts, reloaded_parts)
+        if kind == "sequence"
+        else ((key, key) for key in edited_parts if key in reloaded_parts)
+    )
+    restored_parts = {
+        key: with_untouched(
+            edited_parts[key], reloaded_parts[old_key], original_parts[old_key], is_in_record=is_in_record
+        )
+        for key, old_key in pairs
+    }
+    changed = {key: part for key, part in restored_parts.items() if part is not edited_parts[key]}
     return with_parts(edited, changed) if changed else edited
 
 
 def _pairs(new: dict[int, Any], old: dict[int, Any]) -> Iterator[tuple[int, int]]:
-    """Each item with its old position: that of an equal item, else the one after that of the item before."""
-    was = -1
+    """Yield the new and the old position of each item in an edited sequence.
+
+    The old position is that of an equal item, searching onward from the previous match. An item without an equal one is
+    assumed to have been edited in place, directly after the previous match. It is skipped if the old sequence has no
+    such position.
+    """
+    old_position = -1
     for position, item in new.items():
-        following = was + 1
+        following = old_position + 1
         candidates = chain(range(following, len(old)), range(min(following, len(old))))
-        was = next((at for at in candidates if item is old[at] or is_equal(item, old[at])), following)
-        if was in old:
-            yield position, was
+        old_position = next(
+            (candidate for candidate in candidates if item is old[candidate] or is_equal(item, old[candidate])),
+            following,
+        )
+        if old_position in old:
+            yield position, old_position

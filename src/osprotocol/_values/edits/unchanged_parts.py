@@ -1,4 +1,10 @@
-"""Compares a JSON value with its edited version, so that the parts which stayed keep their notes."""
+"""Carries the type metadata of a value over to the parts that an edit has left unchanged.
+
+An approver edits plain JSON, which does not say that a list was a tuple or that a time was in Europe/Berlin. Those
+facts are *notes* in the type metadata of the previous version. Notes form a tree like the value: ``fields`` has the
+notes on parts by name, and ``items`` and ``keys`` by position, with 0 for none. `serialization/restoration.py` lists
+all keys. The note that names classes is handled by `kept_classes.py`.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +21,17 @@ from osprotocol._values.serialization.restoration import may_depend_on_key_order
 from osprotocol._values.type_metadata import Notes, metadata_for, metadata_of, notes_in
 
 _ALIGNED_ITEMS: Final = 500
-"""Longer lists are compared by position: aligning them takes quadratic time."""
+"""Longer lists are paired by position, because aligning them takes quadratic time."""
 _OF_THE_CONTAINER: Final = ("as", "factory", "maxlen", "members", "exact")
+"""The notes that still apply to a container after its content has changed."""
 
 
 def paired_items(before: list[Any], after: list[Any]) -> Iterator[tuple[int | None, int | None]]:
-    """The positions of each item in two versions of a list; None on one side where it was added or removed."""
+    """Align two versions of a list as a diff does, and yield the old and the new index of each item.
+
+    The old index is None for an added item, and the new index for a removed one. Items in a changed stretch are paired
+    in order.
+    """
     blocks = [(0, len(before), 0, len(after))]
     if max(len(before), len(after)) <= _ALIGNED_ITEMS:
         old, new = ([canonical(item) for item in items] for items in (before, after))
@@ -30,65 +41,74 @@ def paired_items(before: list[Any], after: list[Any]) -> Iterator[tuple[int | No
 
 
 def with_notes_of(before: str | None, after: str) -> str:
-    """The JSON of an edited value with the annex for its unchanged parts, such as the name of a time zone.
+    """Return the stored text of an edited value, with the notes of the previous version that still apply.
 
-    A value that has notes of its own, besides its classes, keeps those. What was marked as secret stays so.
+    An edit that brings notes of its own, other than its classes and secrets, keeps those instead. Whatever either
+    version marks as secret stays secret.
+
+    Args:
+        before: the JSON of the previous version with its type metadata; None if there is none.
+        after: the JSON of the edited version, with any type metadata.
     """
-    classes, mark = provenance_of(after).as_notes(), with_marks(None, before, after)
+    class_notes, secrets_schema = provenance_of(after).as_notes(), with_marks(None, before, after)
     if (
         before is not None
         and metadata_of(before)
-        and metadata_of(after) == with_mark(metadata_for(classes), mark_of(after))
+        and metadata_of(after) == with_mark(metadata_for(class_notes), mark_of(after))
     ):
-        after = after.rstrip() + metadata_for(_kept(decode(before), decode(after), notes_in(before)) | classes)
-    return with_mark(after, mark)
+        after = after.rstrip() + metadata_for(_kept(decode(before), decode(after), notes_in(before)) | class_notes)
+    return with_mark(after, secrets_schema)
 
 
 def zones_in(value: Any, notes: Notes) -> dict[str, str]:
-    """The name of the time zone of each time in a JSON value that has one, by the text of the time."""
+    """Map the text of each time in JSON data to the name of its time zone, where the notes have one."""
     if isinstance(value, str):
         return {value: notes["zone"]} if "zone" in notes else {}
     parts = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
-    found: dict[str, str] = {}
+    zone_by_text: dict[str, str] = {}
     for position, (key, part) in enumerate(parts if notes else ()):
-        found |= zones_in(part, notes.get("fields", {}).get(key) or _at(notes, "items", position))
-    return found
+        zone_by_text |= zones_in(part, notes.get("fields", {}).get(key) or _at(notes, "items", position))
+    return zone_by_text
 
 
 def _kept(before: Any, after: Any, notes: Notes) -> Notes:
-    """Those of the notes on `before` that still hold for `after`."""
+    """Return the notes on `before` that still apply to `after`. Both are JSON data."""
     if not notes or _is_unchanged(before, after, notes):
         return notes
-    kept: Notes = {name: notes[name] for name in _OF_THE_CONTAINER if name in notes}
+    surviving: Notes = {name: notes[name] for name in _OF_THE_CONTAINER if name in notes}
     if isinstance(before, dict) and isinstance(after, dict):
-        kept |= _kept_by_name(before, after, notes) | _kept_by_position(before, after, notes)
+        surviving |= _kept_by_name(before, after, notes) | _kept_by_position(before, after, notes)
     elif isinstance(before, list) and isinstance(after, list):
-        kept["items"] = _kept_items(before, after, notes)
-    else:  # a zone applies only where the new time has its offset
+        surviving["items"] = _kept_items(before, after, notes)
+    else:  # an edited time keeps its zone, which loading ignores unless the offset fits
         return {"zone": notes["zone"]} if "zone" in notes else {}
-    return _without_empty(kept)
+    return _without_empty(surviving)
 
 
 def _is_unchanged(before: Any, after: Any, notes: Notes) -> bool:
+    """Return whether two versions are equal, including the order of their keys if a note depends on that."""
     if canonical(before) != canonical(after):
         return False
     return not may_depend_on_key_order(notes) or encode(before) == encode(after)  # a gateway may have sorted the keys
 
 
 def _kept_by_name(before: dict[str, Any], after: dict[str, Any], notes: Notes) -> Notes:
-    # Notes go by a field's name and JSON may go by its alias. Such notes stay: they apply only where they fit.
+    """Return the notes ``fields`` and ``set`` of an object, as far as they still apply."""
+    # Notes use a field's name, while the JSON may use its alias. A note without a matching key is therefore kept, which
+    # is safe because loading ignores a note that does not fit.
     fields = {
-        name: _kept(before[name], after.get(name), inner) if name in before else inner
-        for name, inner in notes.get("fields", {}).items()
+        name: _kept(before[name], after.get(name), field_notes) if name in before else field_notes
+        for name, field_notes in notes.get("fields", {}).items()
     }
     changed = {key for key in after if key not in before or canonical(before[key]) != canonical(after[key])}
+    # "set" lists the fields of a model that were set explicitly. It is wrong once the edit changes any other field.
     if "set" in notes and changed <= set(notes["set"]):
         return {"fields": fields, "set": notes["set"]}
     return {"fields": fields}
 
 
 def _kept_by_position(before: dict[str, Any], after: dict[str, Any], notes: Notes) -> Notes:
-    """The notes on the keys and values of a mapping, moved to where each key is now."""
+    """Return the notes ``keys`` and ``items`` of a mapping, moved to the new position of each key."""
     positions = {key: position for position, key in enumerate(before)}
     return {
         "keys": [_at(notes, "keys", positions.get(key)) or 0 for key in after],
@@ -97,17 +117,19 @@ def _kept_by_position(before: dict[str, Any], after: dict[str, Any], notes: Note
 
 
 def _kept_items(before: list[Any], after: list[Any], notes: Notes) -> list[Notes]:
+    """Return the surviving notes for each item of an edited list."""
     return [
-        {} if old is None else _kept(before[old], after[new], _at(notes, "items", old))
-        for old, new in paired_items(before, after)
-        if new is not None
+        {} if old_index is None else _kept(before[old_index], after[new_index], _at(notes, "items", old_index))
+        for old_index, new_index in paired_items(before, after)
+        if new_index is not None
     ]
 
 
 def _without_empty(notes: Notes) -> Notes:
-    return {name: inner for name, inner in notes.items() if (any(inner) if isinstance(inner, list) else inner)}
+    return {name: note for name, note in notes.items() if (any(note) if isinstance(note, list) else note)}
 
 
 def _at(notes: Notes, name: str, position: int | None) -> Notes:
+    """Return the notes at a position of the list ``items`` or ``keys``, or an empty dict if there are none."""
     listed = notes.get(name, ())
     return (listed[position] or {}) if position is not None and position < len(listed) else {}

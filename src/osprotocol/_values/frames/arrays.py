@@ -1,4 +1,9 @@
-"""Arrays and frames as JSON: a data URL with `.npy` or an Arrow stream. A library is imported when its data is met."""
+"""Converts arrays and data frames to data URLs and back, so that they can be stored as JSON strings.
+
+JSON lists would lose dtypes and indexes, and unpickling runs code. So a numpy array is written in the ``.npy`` format,
+and everything else as an Arrow IPC stream, both in base64. The prefix of the URL names the class. The libraries are
+optional, so each is imported only when its data is encountered.
+"""
 
 from __future__ import annotations
 
@@ -21,24 +26,29 @@ _HEADS: Final = {
         )
     },
 }
+"""The prefix of the data URL for each supported class. Stored values have these prefixes."""
 
 
 def name_of(cls: type) -> str | None:
-    """The name under which the instances of a class are stored as an array; None if they are not."""
+    """Return the stored name of an array or frame class, such as ``pandas.DataFrame``; None for any other class.
+
+    Subclasses are not supported, except those of `pandas.Index`.
+    """
     for name in _HEADS:
-        module, _, own = name.partition(".")
-        base = getattr(sys.modules.get(module), own, None)
+        module, _, class_name = name.partition(".")
+        # If a library is not loaded, the class cannot come from it.
+        base = getattr(sys.modules.get(module), class_name, None)
         if cls is base or (name == "pandas.Index" and base in cls.__mro__):
             return name
     return None
 
 
 def to_text(value: Any) -> str:
-    """The data URL of an array or frame.
+    """Return the data URL of an array or frame.
 
     Raises:
-        ValueError: it cannot be stored; the text says why, and what to do.
-        LimitExceededError: it is too large.
+        ValueError: the value cannot be stored. The message says why, and what to do.
+        LimitExceededError: a numpy array is larger than ``VALUE_BYTES``.
     """
     name = name_of(type(value))
     if name is None:
@@ -71,10 +81,10 @@ def _write(name: str, value: Any) -> bytes:
 
 
 def from_text(text: str) -> Any:
-    """The array or frame of a data URL. It is writable.
+    """Return the array or frame that a data URL holds. The result is not read-only.
 
     Raises:
-        ValueError: the text is none, or its library is not installed.
+        ValueError: the text is not a valid data URL of an array, or the library that it needs is not installed.
     """
     name = next((name for name, head in _HEADS.items() if text.startswith(head)), None)
     if name is None:
@@ -97,7 +107,8 @@ def _read(name: str, data: bytes) -> Any:
 
         try:
             frame = polars.read_ipc_stream(BytesIO(data))
-        except polars.exceptions.PanicException as panic:  # not an Exception
+        # it derives from BaseException, so the caller would not catch it
+        except polars.exceptions.PanicException as panic:
             raise ValueError(str(panic)) from None
         return frame.to_series() if name == "polars.Series" else frame
     from osprotocol._values.frames import pandas_arrow
@@ -106,27 +117,33 @@ def _read(name: str, data: bytes) -> Any:
 
 
 def _missing(name: str, error: ImportError) -> str:
+    """Return the error message for a library that is not installed."""
     package = (error.name or "pyarrow").partition(".")[0]
     return f"storing or reading a {name} needs {package}; install it with 'pip install {package}'"
 
 
-def difference(one: Any, other: Any) -> str | None:
-    """How two arrays or frames of the same class differ; None if they do not. NaN equals NaN."""
-    name = name_of(type(one)) or ""
+def difference(first: Any, second: Any) -> str | None:
+    """Describe how two arrays or frames of the same class differ; return None if they are equal. NaN equals NaN."""
+    name = name_of(type(first)) or ""
     if name.startswith("pandas."):
         from osprotocol._values.frames import pandas_arrow
 
-        return pandas_arrow.difference(one, other)
+        return pandas_arrow.difference(first, second)
     if name == "numpy.ndarray":
-        is_same = (one.dtype, one.shape) == (other.dtype, other.shape) and _cells(one) == _cells(other)
+        is_same = (first.dtype, first.shape) == (second.dtype, second.shape) and _cells(first) == _cells(second)
     elif name.startswith("polars."):
-        frame, back = (one.to_frame(), other.to_frame()) if name == "polars.Series" else (one, other)
-        is_same = frame.schema == back.schema and frame.equals(back)
+        first_frame, second_frame = (
+            (first.to_frame(), second.to_frame()) if name == "polars.Series" else (first, second)
+        )
+        is_same = first_frame.schema == second_frame.schema and first_frame.equals(second_frame)
     else:
-        is_same = one is other or (name == "pyarrow.Table" and (one.equals(other) or to_text(one) == to_text(other)))
+        # Arrow's `equals` is false for tables with NaN, so their serialized forms are compared too.
+        is_same = first is second or (
+            name == "pyarrow.Table" and (first.equals(second) or to_text(first) == to_text(second))
+        )
     return None if is_same else "its values or dtypes differ"
 
 
 def _cells(array: Any) -> Any:
-    """The content of an array, without the padding between the fields of a structured one."""
+    """Return the bytes of a numpy array. A structured array is read field by field, to skip its arbitrary padding."""
     return [_cells(array[name]) for name in array.dtype.names] if array.dtype.names else array.tobytes()

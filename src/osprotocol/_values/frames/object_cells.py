@@ -1,4 +1,11 @@
-"""The Python objects in a column of a frame, which has no declared type: each as JSON that names its class."""
+"""Writes the Python objects in a pandas column of dtype ``object`` as JSON that names their classes.
+
+Such a column has no declared type, and Arrow would guess one for the whole column. So `pandas_arrow.py` stores each
+*cell* as a text of its own, and uses the same form for names and ``attrs``. A JSON scalar stays as it is, including
+NaN. Anything else becomes a list of a tag and the content: ``(1, Decimal("2"))`` is written as ``["tuple", 1,
+["Decimal", "2"]]``. Only the classes listed here are supported, so reading never runs user code. Stored values have
+these forms.
+"""
 
 from __future__ import annotations
 
@@ -24,20 +31,22 @@ _AS_TEXT: Final[dict[type, tuple[Callable[[Any], str], Callable[[str], Any]]]] =
     date: (date.isoformat, date.fromisoformat),
     bytes: (lambda data: b64encode(data).decode(), b64decode),
 }
+"""The classes that are stored as one string, with the functions that format and parse that string."""
 _READERS: Final = {cls.__name__: read for cls, (_, read) in _AS_TEXT.items()}
 _COLLECTIONS: Final = {cls.__name__: cls for cls in (list, tuple, set, frozenset)}
 
 
 def write_cell(cell: Any) -> str:
-    """JSON of a cell: a scalar of JSON, NaN included, or a list of the name of a class and its content.
+    """Return the JSON text of a cell.
 
     Raises:
-        ValueError: it cannot be stored.
+        ValueError: the cell holds an unsupported class, or is nested too deeply.
     """
     return json.dumps(_data(cell, 0))
 
 
 def _data(cell: Any, depth: int) -> Any:
+    """Return a cell as JSON data. The keys and values of a dict alternate in one list."""
     cls = type(cell)
     if cls in SCALARS:
         return cell
@@ -54,62 +63,67 @@ def _data(cell: Any, depth: int) -> Any:
 
 
 def _library_data(cell: Any) -> Any:
+    """Return the JSON data of a datetime, a time, or a value of numpy or pandas. Reject any other class."""
     cls, np = type(cell), sys.modules["numpy"]
     name = scalars.name_of(cls)
     if cls in (datetime, time) or name == "Timestamp":
         zone = cell.tzinfo
-        key = zone.key if isinstance(zone, ZoneInfo) else None
-        if zone is not None and key is None and zone.utcoffset(None) is None:
+        zone_name = zone.key if isinstance(zone, ZoneInfo) else None
+        # Only a named zone or a fixed offset can be restored.
+        if zone is not None and zone_name is None and zone.utcoffset(None) is None:
             raise ValueError(f"it holds a time zone of the class {type(zone).__name__}")
-        text = (cell if key is None else cell.replace(tzinfo=None)).isoformat()
-        return [cls.__name__, text, key, cell.fold, getattr(cell, "unit", None)]
+        text = (cell if zone_name is None else cell.replace(tzinfo=None)).isoformat()
+        return [cls.__name__, text, zone_name, cell.fold, getattr(cell, "unit", None)]
     if name == "Timedelta":
         return [name, _library_data(cell.to_timedelta64())]
     if name == "numpy":
         return ["numpy", scalars.to_data(cell), scalars.notes_on(cell)["numpy"]]
+    # NaT and NA are singletons, so the tag is enough.
     if name is not None:
         return [name]
     if cls is np.ndarray and not cell.dtype.hasobject:
         np.save(file := BytesIO(), cell, allow_pickle=False)
         return ["ndarray", b64encode(file.getvalue()).decode()]
-    if cls is np.ndarray and cell.ndim == 1:  # as Arrow reads a list of texts
+    if cls is np.ndarray and cell.ndim == 1:  # Arrow converts a list of strings to such an array
+        # The high starting depth allows only a little nesting inside the array.
         return ["objects", *(_data(part, limits.JSON_DEPTH - 2) for part in cell)]
     raise ValueError(f"it holds a {cls.__name__}")
 
 
 def read_cell(text: str) -> Any:
-    """The cell that `write_cell` wrote."""
+    """Return the cell for a text that `write_cell` wrote."""
     return _value(json.loads(text))
 
 
 def _value(data: Any) -> Any:
     if type(data) is not list:
         return data
-    name, *parts = data
-    if name in _READERS:
-        return _READERS[name](*parts)
-    if name in _COLLECTIONS:
-        return _COLLECTIONS[name](map(_value, parts))
-    if name == "dict":
+    tag, *parts = data
+    if tag in _READERS:
+        return _READERS[tag](*parts)
+    if tag in _COLLECTIONS:
+        return _COLLECTIONS[tag](map(_value, parts))
+    if tag == "dict":
         return dict(zip(map(_value, parts[::2]), map(_value, parts[1::2]), strict=True))
-    if name == "timedelta":
+    if tag == "timedelta":
         return timedelta(*parts)
-    return _library_value(name, parts)
+    return _library_value(tag, parts)
 
 
-def _library_value(name: str, parts: list[Any]) -> Any:
+def _library_value(tag: str, parts: list[Any]) -> Any:
+    """Rebuild a value that `_library_data` wrote, from its tag and the rest of its list."""
     np, pd = sys.modules["numpy"], sys.modules["pandas"]
-    if name in ("datetime", "time", "Timestamp"):
-        text, key, fold, unit = parts
-        plain = time if name == "time" else datetime
-        moment = pd.Timestamp(text).as_unit(unit) if name == "Timestamp" else plain.fromisoformat(text)
-        return moment.replace(fold=fold) if key is None else moment.replace(tzinfo=ZoneInfo(key), fold=fold)
-    if name == "Timedelta":
+    if tag in ("datetime", "time", "Timestamp"):
+        text, zone_name, fold, unit = parts
+        cls = time if tag == "time" else datetime
+        moment = pd.Timestamp(text).as_unit(unit) if tag == "Timestamp" else cls.fromisoformat(text)
+        return moment.replace(fold=fold) if zone_name is None else moment.replace(tzinfo=ZoneInfo(zone_name), fold=fold)
+    if tag == "Timedelta":
         return pd.Timedelta(_value(parts[0]))
-    if name == "numpy":
+    if tag == "numpy":
         return scalars.as_numpy(*parts)
-    if name == "ndarray":
+    if tag == "ndarray":
         return np.lib.format.read_array(BytesIO(b64decode(parts[0])), allow_pickle=False)
-    if name == "objects":
+    if tag == "objects":
         return np.fromiter(map(_value, parts), object, len(parts))
-    return {"NaTType": pd.NaT, "NAType": pd.NA}[name]
+    return {"NaTType": pd.NaT, "NAType": pd.NA}[tag]

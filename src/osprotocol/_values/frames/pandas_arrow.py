@@ -1,7 +1,17 @@
-"""pandas' frames, series and indexes as Arrow streams.
+"""Writes pandas frames, series and indexes as Arrow IPC streams, and reads them back unchanged.
 
-Arrow's own conversion turns labels into text, guesses the type of object columns and forgets frequencies. So the table
-has the columns and then the levels of the index by position, and its metadata has the layout: how to put them together.
+Arrow's own conversion turns labels into strings, guesses the type of object columns and forgets frequencies. So the
+table here holds the data columns and then the levels of the index, named only by position. Its metadata has a *layout*,
+a JSON object that says how to put them together. Stored values have these keys:
+
+    labels    for a frame, its column labels as a nested stream in base64
+    name      for a series, its name
+    attrs     the ``attrs`` of the value, if it has any
+    index     the index's ``names``, whether it is ``multi``, and its ``range`` or ``freq``
+    columns   for each column of the table, the *encoding* that `_write_column` returned
+
+Names, ``attrs`` and the cells of object columns can be any Python object, and are written by `object_cells.py`. pandas
+is imported inside functions, because plain Arrow tables do not need it.
 """
 
 from __future__ import annotations
@@ -17,10 +27,11 @@ from osprotocol._values.frames.object_cells import read_cell, write_cell
 from osprotocol._values.identity.content import canonical
 
 _LAYOUT: Final = b"osprotocol"
+"""The key of the layout in the metadata of the table's schema."""
 
 
 def write_table(table: Any) -> bytes:
-    """An Arrow table as a stream."""
+    """Return an Arrow table as an IPC stream."""
     sink = pa.BufferOutputStream()
     with pa.ipc.new_stream(sink, table.schema) as stream:
         stream.write_table(table)
@@ -28,17 +39,17 @@ def write_table(table: Any) -> bytes:
 
 
 def read_table(data: bytes) -> Any:
-    """The Arrow table of a stream."""
+    """Read an Arrow table from an IPC stream, and validate it."""
     table = pa.ipc.open_stream(data).read_all()
     table.validate(full=True)  # Arrow trusts offsets, and this data may come from outside
     return table
 
 
 def write(value: Any) -> bytes:
-    """A frame, series or index as a stream.
+    """Return a frame, series or index as an IPC stream.
 
     Raises:
-        ValueError: a column cannot be stored.
+        ValueError: a column, a name or the ``attrs`` cannot be stored.
     """
     import pandas as pd
 
@@ -60,17 +71,21 @@ def write(value: Any) -> bytes:
         layout["index"]["range"] = [index.start, index.stop, index.step]
     else:
         freq = getattr(index, "freq", None)
+        # A PeriodIndex has its frequency in its dtype.
         is_named = freq is not None and not isinstance(index, pd.PeriodIndex) and _has_name(pd, freq)
         layout["index"]["freq"] = freq.freqstr if freq is not None and is_named else None
         columns += [("the index", index.get_level_values(level)) for level in range(index.nlevels)]
-    written = [_write_column(what, pd.Series(one.array, dtype=one.dtype, copy=False)) for what, one in columns]
-    layout["columns"] = [how for _, how in written]
+    written = [
+        _write_column(description, pd.Series(column.array, dtype=column.dtype, copy=False))
+        for description, column in columns
+    ]
+    layout["columns"] = [encoding for _, encoding in written]
     table = pa.table({str(position): array for position, (array, _) in enumerate(written)})
     return write_table(table.replace_schema_metadata({_LAYOUT: json.dumps(layout)}))
 
 
 def _has_name(pd: Any, freq: Any) -> bool:
-    """Whether the text of a frequency says all of it, as it does not of one with holidays."""
+    """Return whether a frequency can be rebuilt from its string, which a calendar with custom holidays cannot."""
     try:
         return bool(pd.tseries.frequencies.to_offset(freq.freqstr) == freq)
     except ValueError:
@@ -78,11 +93,15 @@ def _has_name(pd: Any, freq: Any) -> bool:
 
 
 def _nested(index: Any) -> str:
+    """Return an index as a stream in base64, to embed in the layout."""
     return b64encode(write(index)).decode()
 
 
-def _write_column(what: str, column: Any) -> tuple[Any, dict[str, Any]]:
-    """The Arrow array of a column, and how to read it."""
+def _write_column(description: str, column: Any) -> tuple[Any, dict[str, Any]]:
+    """Return a column's Arrow array, and its encoding: a dict that tells `_read_column` how to restore the dtype.
+
+    `description` is how errors name the column.
+    """
     import pandas as pd
 
     dtype = column.dtype
@@ -96,37 +115,42 @@ def _write_column(what: str, column: Any) -> tuple[Any, dict[str, Any]]:
         if isinstance(dtype, pd.StringDtype):
             return pa.array(column), {"storage": dtype.storage, "nan": dtype.na_value is not pd.NA}
         if isinstance(getattr(dtype, "tz", None), ZoneInfo) and pd.api.types.pandas_dtype(str(dtype)) != dtype:
-            return pa.array(column), {"zone": dtype.tz.key}  # pandas 2 would read the name as an unequal zone of pytz
+            return pa.array(column), {"zone": dtype.tz.key}  # pandas 2 would read the name as an unequal pytz zone
         return pa.array(column), {"dtype": str(dtype)}
     except (pa.ArrowException, TypeError, ValueError, OverflowError) as error:
-        why = str(error.args[0] if error.args else error).splitlines()[0]
-        raise ValueError(f"{what} of dtype {dtype} cannot be stored ({why}); convert it with astype()") from None
+        reason = str(error.args[0] if error.args else error).splitlines()[0]
+        raise ValueError(
+            f"{description} of dtype {dtype} cannot be stored ({reason}); convert it with astype()"
+        ) from None
 
 
 def _write_objects(cells: list[Any]) -> tuple[Any, dict[str, Any]]:
-    """Python objects: texts as they are, anything else as the JSON of `object_cells.py`."""
+    """Write an object column. If it has only strings and None they stay as they are; otherwise each cell is JSON."""
     if set(map(type, cells)) <= {str, type(None)}:
         return pa.array(cells, pa.large_string()), {"objects": "text"}
     return pa.array(list(map(write_cell, cells)), pa.large_string()), {"objects": "cells"}
 
 
-def read(name: str, data: bytes) -> Any:
-    """The frame, series or index of a stream; `name` is that of its class."""
+def read(class_name: str, data: bytes) -> Any:
+    """Read a frame, series or index from an IPC stream. `class_name` says which, for example ``pandas.Series``."""
     import pandas as pd
 
     table = read_table(data)
     layout = json.loads(table.schema.metadata[_LAYOUT])
-    columns = [_read_column(pd, array, how) for array, how in zip(table.columns, layout["columns"], strict=True)]
-    labels = _read_nested(layout["labels"]) if name == "pandas.DataFrame" else None
-    count = int(name == "pandas.Series") if labels is None else len(labels)
-    index = _read_index(pd, columns[count:], layout["index"])
-    if name == "pandas.Index":
+    columns = [
+        _read_column(pd, array, encoding) for array, encoding in zip(table.columns, layout["columns"], strict=True)
+    ]
+    labels = _read_nested(layout["labels"]) if class_name == "pandas.DataFrame" else None
+    # A series has one data column, and an index has none. The remaining columns are the levels of the index.
+    data_column_count = int(class_name == "pandas.Series") if labels is None else len(labels)
+    index = _read_index(pd, columns[data_column_count:], layout["index"])
+    if class_name == "pandas.Index":
         return index
     if labels is None:
         value = columns[0].copy()
         value.name = read_cell(layout["name"])
     else:
-        value = pd.DataFrame(dict(enumerate(columns[:count])), index=pd.RangeIndex(len(index)), copy=True)
+        value = pd.DataFrame(dict(enumerate(columns[:data_column_count])), index=pd.RangeIndex(len(index)), copy=True)
         value.columns = labels
     value.index, value.attrs = index, read_cell(layout["attrs"]) if "attrs" in layout else {}
     return value
@@ -136,52 +160,60 @@ def _read_nested(text: str) -> Any:
     return read("pandas.Index", b64decode(text))
 
 
-def _read_index(pd: Any, columns: list[Any], how: dict[str, Any]) -> Any:
+def _read_index(pd: Any, columns: list[Any], index_layout: dict[str, Any]) -> Any:
+    """Build an index from the columns that hold its levels, and from the entry ``index`` of the layout."""
     levels = [pd.Index(column, dtype=column.dtype, tupleize_cols=False) for column in columns]
-    if "range" in how:
-        index = pd.RangeIndex(*how["range"])
-    elif how["multi"]:
+    if "range" in index_layout:
+        index = pd.RangeIndex(*index_layout["range"])
+    elif index_layout["multi"]:
         index = pd.MultiIndex.from_arrays(levels)
     else:
         index = levels[0]
-        if how["freq"] is not None:
-            index = type(index)(index, freq=how["freq"])
-    index.names = read_cell(how["names"])
+        if index_layout["freq"] is not None:
+            index = type(index)(index, freq=index_layout["freq"])
+    index.names = read_cell(index_layout["names"])
     return index
 
 
-def _read_column(pd: Any, array: Any, how: dict[str, Any]) -> Any:
-    if "categories" in how:
-        return pd.Series(pd.Categorical.from_codes(array.to_numpy(), _read_nested(how["categories"]), how["ordered"]))
-    if "objects" in how:
+def _read_column(pd: Any, array: Any, encoding: dict[str, Any]) -> Any:
+    """Return the series for an Arrow array and the encoding that `_write_column` returned with it."""
+    if "categories" in encoding:
+        return pd.Series(
+            pd.Categorical.from_codes(array.to_numpy(), _read_nested(encoding["categories"]), encoding["ordered"])
+        )
+    if "objects" in encoding:
         cells = array.to_pylist()
-        return pd.Series(cells if how["objects"] == "text" else list(map(read_cell, cells)), dtype=object)
-    if "arrow" in how:
+        return pd.Series(cells if encoding["objects"] == "text" else list(map(read_cell, cells)), dtype=object)
+    if "arrow" in encoding:
         dtype = pd.ArrowDtype(array.type)
-    elif "storage" in how:
-        dtype = pd.StringDtype(how["storage"], float("nan")) if how["nan"] else pd.StringDtype(how["storage"])
+    elif "storage" in encoding:
+        dtype = (
+            pd.StringDtype(encoding["storage"], float("nan"))
+            if encoding["nan"]
+            else pd.StringDtype(encoding["storage"])
+        )
     elif pa.types.is_timestamp(array.type):
         column = array.to_pandas().rename(None)
-        return column.dt.tz_convert(ZoneInfo(how["zone"])) if "zone" in how else column
+        return column.dt.tz_convert(ZoneInfo(encoding["zone"])) if "zone" in encoding else column
     else:
-        dtype = pd.api.types.pandas_dtype(how["dtype"])
+        dtype = pd.api.types.pandas_dtype(encoding["dtype"])
     if hasattr(dtype, "__from_arrow__"):
         return pd.Series(dtype.__from_arrow__(array))
     return pd.Series(array.to_numpy(), dtype=dtype)
 
 
-def difference(one: Any, other: Any) -> str | None:
-    """How two frames, series or indexes differ; None if they do not."""
+def difference(first: Any, second: Any) -> str | None:
+    """Describe how two frames, series or indexes differ; return None if they are equal."""
     import pandas as pd
 
     try:
-        if isinstance(one, pd.Index):
-            pd.testing.assert_index_equal(one, other, exact=True)
+        if isinstance(first, pd.Index):
+            pd.testing.assert_index_equal(first, second, exact=True)
         else:
-            check = pd.testing.assert_frame_equal if isinstance(one, pd.DataFrame) else pd.testing.assert_series_equal
-            check(one, other, check_exact=True, check_flags=False)
+            check = pd.testing.assert_frame_equal if isinstance(first, pd.DataFrame) else pd.testing.assert_series_equal
+            check(first, second, check_exact=True, check_flags=False)
     except AssertionError as error:
-        if "values are different" in str(error) and canonical(one) == canonical(other):
-            return None  # for pandas, a NaN in a list in a cell equals nothing
+        if "values are different" in str(error) and canonical(first) == canonical(second):
+            return None  # pandas treats a NaN inside a list in a cell as unequal to itself
         return " ".join(str(error).split())[:200]
     return None

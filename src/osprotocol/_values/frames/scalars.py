@@ -1,4 +1,13 @@
-"""The scalars of numpy and pandas: their plain JSON, and the note that brings them back."""
+"""Converts the scalars of numpy and pandas to plain JSON and back.
+
+A scalar such as ``np.float32(1.5)`` is stored as the plain ``1.5``, which any client can read. A *note* in the value's
+type metadata says how to restore it. Stored values have these notes:
+
+    numpy    [dtype], or [dtype, text] for NaN and the infinities, whose JSON is null
+    pandas   [class name, nanoseconds, unit] for a Timestamp or Timedelta; [class name] for NaT and NA
+
+Both libraries are optional, and are imported only to restore a scalar.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +27,7 @@ _DURATION = SchemaValidator(core_schema.timedelta_schema())
 
 def _name_of(cls: type) -> str | None:
     numpy, pandas = sys.modules.get("numpy"), sys.modules.get("pandas")
+    # A `numpy.void` is a row of a structured array, which does not count as a scalar.
     if numpy is not None and issubclass(cls, numpy.generic) and not issubclass(cls, numpy.void):
         return "numpy"
     if pandas is not None and cls in (pandas.Timestamp, pandas.Timedelta, type(pandas.NaT), type(pandas.NA)):
@@ -26,61 +36,77 @@ def _name_of(cls: type) -> str | None:
 
 
 name_of: Callable[[type], str | None] = lru_cache(maxsize=1_024)(_name_of)
-"""``numpy`` for the class of a numpy scalar, the class's own name for one of pandas, else None."""
+"""Returns ``"numpy"`` for the class of a numpy scalar, the class's name for a pandas scalar, and otherwise None."""
 
 
 def to_data(value: Any) -> Any:
-    """JSON data of a scalar that pydantic does not know."""
+    """Return the JSON data of a scalar that pydantic cannot write. NaT, NA, NaN and the infinities become None."""
     if name_of(type(value)) != "numpy":
         return None
+    # A timedelta64 is stored as a count. Its unit is part of the dtype in the note.
     if value.dtype.kind == "m":
         return int(value.astype("int64"))
     plain = value.item()
     if type(plain) is float and not math.isfinite(plain):
         return None
+    # Booleans, integers and floats stay as they are. Others, such as complex numbers and dates, become strings.
     return plain if value.dtype.kind in "biuf" and type(plain) in (bool, int, float) else str(value)
 
 
 def notes_on(value: Any) -> Notes:
-    """What the JSON of a scalar does not say."""
+    """Return the note from which a numpy or pandas scalar can be restored."""
     name = name_of(type(value))
     if name == "numpy":
         dtype = value.dtype
-        odd = [str(float(value))] if dtype.kind == "f" and not math.isfinite(value) else []
-        return {"numpy": [dtype.kind if dtype.kind in "SU" else dtype.str, *odd]}
+        non_finite = [str(float(value))] if dtype.kind == "f" and not math.isfinite(value) else []
+        # The dtype of bytes ("S") or a string ("U") includes the length, which the note does not need.
+        return {"numpy": [dtype.kind if dtype.kind in "SU" else dtype.str, *non_finite]}
     if name == "Timestamp":
         return {"pandas": [name, value.nanosecond, value.unit]}
     return {"pandas": [name, value.nanoseconds, value.unit] if name == "Timedelta" else [name]}
 
 
 def as_numpy(value: Any, note: list[str]) -> Any:
-    """A numpy scalar from its JSON data. Without numpy, a number stays Python's own, which is equal."""
-    dtype, *odd = note
-    if odd:
-        value = float(odd[0]) if value is None or value != value else value
+    """Restore a numpy scalar from its loaded value and its note.
+
+    The value is returned unchanged if it is not a scalar. Without numpy it stays a Python value, which for a number is
+    equal to the original.
+
+    Raises:
+        ValueError: the note's dtype is not that of a scalar.
+    """
+    dtype_name, *non_finite = note
+    if non_finite:
+        value = float(non_finite[0]) if value is None or value != value else value
     try:
         import numpy as np
     except ImportError:
         return value
     if not isinstance(value, str | bytes | int | float | complex | np.generic):
         return value
-    wanted = np.dtype(dtype)
-    if wanted.kind in "SU":
-        return wanted.type(value)
-    if wanted.kind not in "biufcmM":
-        raise ValueError(f"{dtype} is not the dtype of a scalar")
-    return np.array(value.astype("int64") if isinstance(value, np.timedelta64) else value, wanted)[()]
+    dtype = np.dtype(dtype_name)
+    if dtype.kind in "SU":
+        return dtype.type(value)
+    if dtype.kind not in "biufcmM":
+        raise ValueError(f"{dtype_name} is not the dtype of a scalar")
+    # `convert` may have given a timedelta64 a provisional unit, so only its count is used. Indexing with () extracts
+    # the scalar.
+    return np.array(value.astype("int64") if isinstance(value, np.timedelta64) else value, dtype)[()]
 
 
 def as_pandas(value: Any, note: list[Any]) -> Any:
-    """A scalar of pandas from its JSON data, or from the datetime or timedelta that was made of that.
+    """Restore a pandas scalar from its note and its loaded value: JSON data, a datetime or a timedelta.
 
-    Without pandas, it stays Python's own, if that is equal.
+    A value that does not fit the note is returned unchanged.
+
+    Raises:
+        ImportError: pandas is not installed, and no Python value is equal, as for NaT, NA or a time with nanoseconds.
     """
     name, *details = note
     try:
         import pandas as pd
     except ImportError:
+        # Without nanoseconds, Python's own datetime or timedelta is equal.
         if details and not details[0]:
             return value
         raise
@@ -96,39 +122,40 @@ def as_pandas(value: Any, note: list[Any]) -> Any:
 
 
 def convert(cls: type, value: Any) -> Any:
-    """A value as the class that was declared for it.
+    """Convert a value to a declared scalar class. Pydantic calls this as the validator of that class.
 
     Raises:
-        ValueError: it is something else.
+        ValueError: the value cannot be converted.
     """
     if isinstance(value, cls):
         return value
-    name, wrong = name_of(cls), f"must be a {cls.__name__}"
+    name, message = name_of(cls), f"must be a {cls.__name__}"
     if name in ("NaTType", "NAType"):
-        raise ValueError(wrong)
+        raise ValueError(message)
     try:
         if name == "Timedelta":
             return cls(_DURATION.validate_python(value))
         if name == "Timestamp":
-            made = cls(value) if isinstance(value, str | datetime) else None
+            scalar = cls(value) if isinstance(value, str | datetime) else None
         else:
-            made = _numpy_of(cls, value)
+            scalar = _numpy_of(cls, value)
     except (TypeError, ArithmeticError, ValueError):
-        made = None
-    if made is None:
-        raise ValueError(wrong)
-    return made
+        scalar = None
+    if scalar is None:
+        raise ValueError(message)
+    return scalar
 
 
 def _numpy_of(cls: type, value: Any) -> Any:
+    """Convert a value to a numpy scalar class. Return None if it does not fit, as 1.5 does not fit an integer."""
     np = sys.modules["numpy"]
     if value is None and issubclass(cls, np.floating):
         value = math.nan
     if not isinstance(value, str | int | float | complex | np.generic):
         return None
     if cls in (np.generic, np.number, np.integer, np.signedinteger, np.unsignedinteger, np.inexact, np.floating):
-        made = np.array(value)[()]  # the note has the dtype
-        return np.uint64(value) if cls is np.unsignedinteger else made if isinstance(made, cls) else None
-    # A bare number has no unit until its note gives it one.
-    made = cls(value, "ns") if cls is np.timedelta64 and type(value) is int else cls(value)
-    return None if made.dtype.kind in "biu" and made != value else made
+        scalar = np.array(value)[()]  # the class is abstract, so the note supplies the exact dtype later
+        return np.uint64(value) if cls is np.unsignedinteger else scalar if isinstance(scalar, cls) else None
+    # A bare number has no unit, so nanoseconds stand in until `as_numpy` applies the note.
+    scalar = cls(value, "ns") if cls is np.timedelta64 and type(value) is int else cls(value)
+    return None if scalar.dtype.kind in "biu" and scalar != value else scalar

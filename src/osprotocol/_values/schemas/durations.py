@@ -77,6 +77,7 @@ class _Rewriter:
 
 
 def _iso(text: str) -> str:
+    """Convert a duration to ISO 8601. Keep the text if it is no duration, is out of range, or is already valid."""
     seconds = read_duration(text)
     if seconds is None or seconds >= timedelta.max.total_seconds():
         return text

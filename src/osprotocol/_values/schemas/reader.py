@@ -63,11 +63,8 @@ def unwrap(schema: Any, root: Any, references: tuple[str, ...] = ()) -> Unwrappe
     """Follow a schema's references, and reduce "X or null" to X.
 
     A union of several other types stays a union, without null. The ``type`` of the result is never a list: a list of
-    types becomes an ``anyOf``.
-
-    Args:
-        references: the references that led to the enclosing schemas. They are not followed again, so that walking a
-            recursive type ends.
+    types becomes an ``anyOf``. The `references` that led to the enclosing schemas are not followed again, so that
+    walking a recursive type ends.
     """
     current, is_nullable = schema if isinstance(schema, Mapping) else {}, False
     for _ in range(limits.JSON_DEPTH):
@@ -140,10 +137,8 @@ def branches(schemas: Sequence[Any], root: Schema) -> list[Schema]:
 def child_branches(parents: Sequence[Schema], key: object, root: Schema) -> list[Schema]:
     """Return the branches of a field or item, given the branches of its container.
 
-    The result is empty if no branch of the container describes such a part. An empty schema in it allows any value.
-
-    Args:
-        key: an int for the index of an item. Anything else is the key of a field.
+    An int `key` is the index of an item, and anything else is the key of a field. The result is empty if no branch of
+    the container describes such a part. An empty schema in the result allows any value.
     """
     children = []
     for parent in parents:
