@@ -24,12 +24,12 @@ import psycopg
 from osprotocol import Client, Context, connect, workflow
 from osprotocol._engine.views.lists import RequestPage, RunPage
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS
-from osprotocol._postgres.changes.watermark import Watermark
 from osprotocol._postgres.connections.address import read_address
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.connections.replication import Replication
 from osprotocol._postgres.queries import DIALECT, Queries
-from osprotocol._postgres.reader import PostgresReader
+from osprotocol._postgres.reads.reader import PostgresReader
+from osprotocol._postgres.reads.watermark import Watermark
 from osprotocol._store.reader import Need
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.protocol.run import RunStatus

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from osprotocol._postgres.changes.notify_payload import NotifyPayload
+from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol.testing.clock import VirtualClock, Watched
 
 _LOOK_S = 0.000_5

@@ -8,9 +8,9 @@ import psycopg
 import pytest
 
 from osprotocol import RunStatus, connect, task
-from osprotocol._postgres import reader
 from osprotocol._postgres.changes import listener
-from osprotocol._postgres.changes.notify_payload import NotifyPayload, parse_payloads
+from osprotocol._postgres.notify_payload import NotifyPayload, parse_payloads
+from osprotocol._postgres.reads import reader
 from tests.postgres import test_traffic
 from tests.processes.waiting import until
 

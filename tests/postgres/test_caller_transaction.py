@@ -13,7 +13,7 @@ import pytest
 
 from osprotocol import Context, RunOptions, Workflow, connect, task, workflow
 from osprotocol._postgres.changes import listener
-from osprotocol._postgres.changes.notify_payload import parse_payloads
+from osprotocol._postgres.notify_payload import parse_payloads
 from osprotocol.errors import InvalidOptionError, UncommittedRunError
 from osprotocol.protocol.limit import Limit
 from tests.patience import PATIENCE_S

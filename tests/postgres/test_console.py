@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from osprotocol import Context, Limit, TerminalError, step, workflow
-from osprotocol._postgres.reader import PostgresReader
+from osprotocol._postgres.reads.reader import PostgresReader
 from osprotocol.server import console
 from tests.postgres.harness import connect_shared, new_schema
 from tests.processes.waiting import until

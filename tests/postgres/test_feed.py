@@ -12,8 +12,8 @@ import psycopg
 import pytest
 
 from osprotocol._postgres.changes.listener import NotificationListener
-from osprotocol._postgres.changes.watermark import UNKNOWN
 from osprotocol._postgres.commits.transaction import PostgresTransaction
+from osprotocol._postgres.reads.watermark import UNKNOWN
 from osprotocol._postgres.store import Store
 from osprotocol._store.queries import ALL_ROWS
 from tests.postgres.harness import new_schema

@@ -10,7 +10,7 @@ import pytest
 from osprotocol import connect, task
 from osprotocol._lifecycle.state import RunState
 from osprotocol._postgres.changes import listener
-from osprotocol._postgres.changes.notify_payload import NotifyPayload
+from osprotocol._postgres.notify_payload import NotifyPayload
 from tests.postgres import test_traffic
 from tests.processes.waiting import until
 

@@ -6,7 +6,7 @@ import psycopg
 import pytest
 
 from osprotocol._postgres.queries import QUERIES
-from osprotocol._postgres.reader import PostgresReader
+from osprotocol._postgres.reads.reader import PostgresReader
 from tests.postgres.harness import connect_shared, new_schema
 from tests.server.incidents import FACTS, check_pages_do_not_read_history
 from tests.server.security.world import world

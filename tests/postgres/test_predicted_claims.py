@@ -10,10 +10,10 @@ import pytest
 from osprotocol import Context, connect, workflow
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import decide
-from osprotocol._postgres.changes.new_runs import IDENTITY, NewRuns
-from osprotocol._postgres.changes.notify_payload import NotifyPayload
 from osprotocol._postgres.commits.transaction import PostgresTransaction
 from osprotocol._postgres.connections.pipeline import Pipeline
+from osprotocol._postgres.new_runs import IDENTITY, NewRuns
+from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol.errors import StoreError
 from tests.lifecycle.situations import SECOND, start_command
 from tests.postgres.harness import empty_databases

@@ -10,9 +10,9 @@ import pytest
 
 from osprotocol import Context, connect, task, workflow
 from osprotocol._lifecycle import commands as c
-from osprotocol._postgres.commits.batches import rows_by_need
 from osprotocol._postgres.commits.read_cache import TRIGGERED, only_reads
 from osprotocol._postgres.queries import QUERIES
+from osprotocol._postgres.reads.batches import rows_by_need
 from osprotocol._sqlite.queries import QUERIES as SHARED
 from osprotocol._store import expired_parts, kept_parts
 from osprotocol.errors import RunNotFoundError

@@ -10,7 +10,7 @@ import pytest
 
 from osprotocol import Context, connect, current_step, step, workflow
 from osprotocol._postgres.connections.replication import Replication
-from osprotocol._postgres.reader import PostgresReader
+from osprotocol._postgres.reads.reader import PostgresReader
 from osprotocol.errors import StoreError
 from tests.postgres.harness import connect_shared, empty_databases
 from tests.postgres.pooler import PGBOUNCER, Pooler

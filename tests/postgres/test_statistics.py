@@ -19,11 +19,11 @@ import psycopg
 import pytest
 
 from osprotocol import Client, Context, Limit, step, task, workflow
-from osprotocol._postgres.commits import batches
 from osprotocol._postgres.commits.read_cache import ReadCache, only_reads
 from osprotocol._postgres.connections import connection
 from osprotocol._postgres.migrations import prepare
 from osprotocol._postgres.queries import Queries
+from osprotocol._postgres.reads import batches
 from osprotocol._services.background import SendResult
 from osprotocol._services.incidents.watch import IncidentWatch
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher

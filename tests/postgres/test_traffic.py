@@ -13,12 +13,12 @@ import pytest
 from osprotocol import Context, connect, step, workflow
 from osprotocol._lifecycle import commands as c
 from osprotocol._postgres.changes import heartbeat, listener
-from osprotocol._postgres.changes.notify_payload import NotifyPayload, parse_payloads
-from osprotocol._postgres.changes.watermark import Horizon
 from osprotocol._postgres.connections.address import read_address
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.connections.pipeline import Pipeline, SqlStatement
+from osprotocol._postgres.notify_payload import NotifyPayload, parse_payloads
 from osprotocol._postgres.queries import Queries
+from osprotocol._postgres.reads.watermark import Horizon
 from osprotocol._store.queries import ALL_ROWS
 from tests.engine.worker.test_fair_share import BATCHES, check_shares, children, page
 from tests.lifecycle.situations import start_command

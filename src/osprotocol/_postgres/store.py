@@ -23,8 +23,6 @@ from osprotocol._postgres.caller.transaction import add_starters, find_joined, q
 from osprotocol._postgres.changes.follower import Follower
 from osprotocol._postgres.changes.heartbeat import Heartbeat
 from osprotocol._postgres.changes.listener import NotificationListener
-from osprotocol._postgres.changes.notify_payload import NotifyPayload
-from osprotocol._postgres.commits.keys import Keys
 from osprotocol._postgres.commits.transaction import OutdatedError, PostgresTransaction, WrongAssumptionError
 from osprotocol._postgres.connections.address import Address
 from osprotocol._postgres.connections.arrays import texts
@@ -34,9 +32,11 @@ from osprotocol._postgres.connections.pipeline import Binary, Result, SqlStateme
 from osprotocol._postgres.connections.settings import NO_TIMEOUTS, idle_timeout_after
 from osprotocol._postgres.connections.write_connections import WriteConnections
 from osprotocol._postgres.indexes import IndexBuilder, unfinished_indexes
+from osprotocol._postgres.keys import Keys
 from osprotocol._postgres.migrations import migrate
+from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.queries import DIALECT, Queries
-from osprotocol._postgres.reader import PostgresReader
+from osprotocol._postgres.reads.reader import PostgresReader
 from osprotocol._store.fork_guard import ForkGuard
 from osprotocol._store.interface import CommitBatch, merge_changes
 from osprotocol._store.transaction import Change, Operation, Transaction

@@ -11,7 +11,7 @@ import pytest
 from pydantic import BaseModel, Field, PlainSerializer, SecretStr
 
 from osprotocol import Context, Retry, step, task, testing, workflow
-from osprotocol._runtime.operations.fan_out.failed_items import item_repr
+from osprotocol._runtime.operations.steps.failed_items import item_repr
 from osprotocol.errors import PartialFailureError, RunFailedError, StepFailedError
 from tests.processes.waiting import until
 from tests.values.test_encrypted_fields import Sealed

@@ -12,9 +12,9 @@ from typing import Final
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._lifecycle.state import RunState
-from osprotocol._postgres.changes.notify_payload import NotifyPayload
 from osprotocol._postgres.connections.arrays import numbers
 from osprotocol._postgres.connections.connection import Connection, translated
+from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._tracing.error_log import ErrorLog
 
 _SHORTEST_S, _LONGEST_S = 0.002, 0.1

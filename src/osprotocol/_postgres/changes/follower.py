@@ -11,15 +11,15 @@ from typing import Any, Final, NamedTuple
 
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._postgres.changes.change_queue import ChangeQueue
-from osprotocol._postgres.changes.new_runs import NewRuns
-from osprotocol._postgres.changes.notify_payload import NotifyPayload
 from osprotocol._postgres.changes.wakeup import CallerWakeup
-from osprotocol._postgres.changes.watermark import Horizon, Watermark
 from osprotocol._postgres.commits.transaction import PostgresTransaction
 from osprotocol._postgres.connections.arrays import numbers
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.connections.replication import Replication
-from osprotocol._postgres.reader import with_requests
+from osprotocol._postgres.new_runs import NewRuns
+from osprotocol._postgres.notify_payload import NotifyPayload
+from osprotocol._postgres.reads.reader import with_requests
+from osprotocol._postgres.reads.watermark import Horizon, Watermark
 from osprotocol._store.counters import StoreCounters
 from osprotocol._store.interface import ChangeFilter
 from osprotocol._store.owned_runs import OwnedRuns

@@ -18,11 +18,11 @@ import psycopg
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._postgres.changes.heartbeat import BEAT_S, Heartbeat
-from osprotocol._postgres.changes.notify_payload import NotifyPayload, parse_payloads
 from osprotocol._postgres.changes.wakeup import Wakeup
-from osprotocol._postgres.changes.watermark import Watermark
 from osprotocol._postgres.connections.address import Address
 from osprotocol._postgres.connections.connection import Connection, failure_of
+from osprotocol._postgres.notify_payload import NotifyPayload, parse_payloads
+from osprotocol._postgres.reads.watermark import Watermark
 from osprotocol._tracing.error_log import ErrorLog
 
 _SEND_EVERY_S: Final = 0.002

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Sequence
 from functools import cache
 from typing import Any, Final
 
-from osprotocol._postgres.commits.batches import rows_by_need
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.queries import QUERIES
+from osprotocol._postgres.reads.batches import rows_by_need
 from osprotocol._store.reader import Need
 
 LOAD: Final = "load_run"

@@ -11,16 +11,16 @@ from typing import Any, TypeVar
 import psycopg
 
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._postgres.changes.new_runs import check_of, read_identity
-from osprotocol._postgres.changes.notify_payload import NotifyPayload
 from osprotocol._postgres.commits.dry_run import DryRun, Outcome
-from osprotocol._postgres.commits.keys import Keys
 from osprotocol._postgres.commits.read_cache import LOAD, ReadCache
 from osprotocol._postgres.commits.statement import CommitStatement
 from osprotocol._postgres.connections.arrays import numbers, texts
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.connections.pipeline import Result, SqlStatement
-from osprotocol._postgres.reader import with_requests
+from osprotocol._postgres.keys import Keys
+from osprotocol._postgres.new_runs import check_of, read_identity
+from osprotocol._postgres.notify_payload import NotifyPayload
+from osprotocol._postgres.reads.reader import with_requests
 from osprotocol._store.owned_runs import OwnedRuns
 from osprotocol._store.reader import Need
 from osprotocol._store.rows import checksum, event_of_row

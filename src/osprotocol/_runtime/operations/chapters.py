@@ -1,4 +1,4 @@
-"""Ends a chapter of a run, and carries its requests over to the next one."""
+"""Ends a chapter of a run."""
 
 from __future__ import annotations
 
@@ -11,10 +11,7 @@ from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded
 from osprotocol._runtime.operations.requests.unread_rejections import pass_rejections
-from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
-from osprotocol._store.transaction import Transaction
-from osprotocol._values.json import decode
 from osprotocol.errors import InvalidOptionError
 
 _NAME = "continue_with"
@@ -44,13 +41,3 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
         await attempt.pass_boundary(branch, durable=False)
         attempt.journal.record(c.Entry("value.recorded", position, _NAME))
     raise ChapterEnded(data)
-
-
-def reuse_request(transaction: Transaction, attempt: Attempt, carried: Recorded, position: str, mark: str) -> Any:
-    """Continue a request of the previous chapter at a position."""
-    assert carried.begun is not None
-    request_id = decode(carried.begun.value)["requestId"]
-    decision = transaction.apply(attempt.claim.key, c.ReuseRequest(attempt.claim.epoch, request_id, position, mark))
-    # A query for the newest request at this position must not find one of an earlier chapter.
-    transaction.execute("leave_requests", attempt.claim.key, position)
-    return decision

@@ -30,8 +30,8 @@ from osprotocol._runtime.core.awaitables import ContextOperation, discard
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.hosting.hosted import host, hosting
+from osprotocol._runtime.operations.callees import advice_to_bind, reject_callee, starts_runs, workflow_call
 from osprotocol._runtime.operations.chapters import end_chapter
-from osprotocol._runtime.operations.children.callees import advice_to_bind, reject_callee, starts_runs, workflow_call
 from osprotocol._runtime.operations.children.run_child import run_child
 from osprotocol._runtime.operations.children.start_run import start_run
 from osprotocol._runtime.operations.conversation import publish, wait_for_call
@@ -41,9 +41,9 @@ from osprotocol._runtime.operations.frozen_now import FrozenNowCheck
 from osprotocol._runtime.operations.lookups import fetched
 from osprotocol._runtime.operations.matching.patches import Patch
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, take_reusable
-from osprotocol._runtime.operations.matching.uncertain_calls import warn_of_new_id
 from osprotocol._runtime.operations.requests.approvals import ask_approval
 from osprotocol._runtime.operations.requests.inputs import ask_input, ask_message
+from osprotocol._runtime.operations.requests.uncertain_calls import warn_of_new_id
 from osprotocol._runtime.operations.run_input import load_input
 from osprotocol._runtime.operations.steps.execute import execute_step
 from osprotocol._runtime.signals import Unwind

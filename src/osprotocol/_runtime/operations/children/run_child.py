@@ -31,12 +31,12 @@ from osprotocol._runtime.operations.children.outcomes import (
     request_outcome,
 )
 from osprotocol._runtime.operations.children.run_call import RunCall, has_input
-from osprotocol._runtime.operations.fan_out.failed_items import item_of_child, outcome_with_item
 from osprotocol._runtime.operations.lookups import fetch, find
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, load, replay_outcome, take_reusable
-from osprotocol._runtime.operations.matching.uncertain_calls import ask_before_start
+from osprotocol._runtime.operations.requests.uncertain_calls import ask_before_start
 from osprotocol._runtime.operations.requests.unread_rejections import pass_rejections
+from osprotocol._runtime.operations.steps.failed_items import item_of_child, outcome_with_item
 from osprotocol._runtime.replay.records import Previous, Recorded, is_decided
 from osprotocol._runtime.retry_later import RequestedDelays
 from osprotocol._runtime.signals import BranchStopped

@@ -16,7 +16,7 @@ from osprotocol._runtime.failures import error_info
 from osprotocol._runtime.operations.children.run_call import RunCall, has_input
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, replay_outcome, take_reusable
-from osprotocol._runtime.operations.matching.uncertain_calls import ask_before_start
+from osprotocol._runtime.operations.requests.uncertain_calls import ask_before_start
 from osprotocol._runtime.operations.requests.unread_rejections import pass_rejections
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._store.transaction import Operation, Transaction

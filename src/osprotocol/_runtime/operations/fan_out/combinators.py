@@ -21,7 +21,7 @@ from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.failures import failed_items_of, is_terminal, note_items, summary_of
 from osprotocol._runtime.hosting.hosted import host, hosting
-from osprotocol._runtime.operations.fan_out.failed_items import item_repr
+from osprotocol._runtime.operations.steps.failed_items import item_repr
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol.errors import ChildFailedError, LimitExceededError, PartialFailureError, StepFailedError
 

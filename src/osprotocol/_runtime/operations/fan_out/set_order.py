@@ -9,7 +9,7 @@ from osprotocol._runtime.calls.compare import Difference, MatchResult
 from osprotocol._runtime.calls.describe import Arguments, arguments_digest, child_digest, old_child_digest, unpacked
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.operations.children.callees import starts_runs, workflow_call
+from osprotocol._runtime.operations.callees import starts_runs, workflow_call
 from osprotocol._runtime.operations.children.run_call import has_input
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import Unwind

@@ -21,7 +21,6 @@ from osprotocol._runtime.core.accounting import account_for_unread, may_be_unrea
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.outcome_queue import Moment
-from osprotocol._runtime.operations.chapters import reuse_request
 from osprotocol._runtime.operations.lookups import fetch, find
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, replay_outcome, take_reusable
 from osprotocol._runtime.operations.requests.wait import RequestWait, newest_in_state, read_newest
@@ -285,7 +284,7 @@ class _AnswerWait(RequestWait):
 
     def open(self, transaction: Transaction) -> Any:
         if self._earlier.carried is not None:
-            return reuse_request(transaction, self.attempt, self._earlier.carried, self.position, self._digest)
+            return _reuse_request(transaction, self.attempt, self._earlier.carried, self.position, self._digest)
         command = self._call.command(transaction.next_request_key())
         if self._earlier.replaced is not None:
             claim = self.attempt.claim
@@ -332,3 +331,13 @@ def _note_answer_used(call: RequestCall) -> None:
     recorded = attempt.history.recorded.get(call.position)
     if recorded is not None and recorded.begun is not None and may_be_unread(attempt.history, recorded):
         attempt.write_buffer.transact(partial(decisions.note_used, request_id=recorded.request_id))
+
+
+def _reuse_request(transaction: Transaction, attempt: Attempt, carried: Recorded, position: str, mark: str) -> Any:
+    """Continue a request of the previous chapter at a position."""
+    assert carried.begun is not None
+    request_id = decode(carried.begun.value)["requestId"]
+    decision = transaction.apply(attempt.claim.key, c.ReuseRequest(attempt.claim.epoch, request_id, position, mark))
+    # A query for the newest request at this position must not find one of an earlier chapter.
+    transaction.execute("leave_requests", attempt.claim.key, position)
+    return decision

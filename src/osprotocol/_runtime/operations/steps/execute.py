@@ -20,7 +20,7 @@ from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.failures import traceback_of
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, load, replay_outcome
-from osprotocol._runtime.operations.matching.uncertain_calls import warn_of_new_id
+from osprotocol._runtime.operations.requests.uncertain_calls import warn_of_new_id
 from osprotocol._runtime.operations.requests.unread_rejections import pass_rejections
 from osprotocol._runtime.operations.steps.call import StepCall
 from osprotocol._runtime.operations.steps.checkpoint import load_checkpoint

@@ -10,9 +10,9 @@ from osprotocol._foundation import debugger
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.failures import error_info, note_items
-from osprotocol._runtime.operations.fan_out.failed_items import item_fields, item_of_step
 from osprotocol._runtime.operations.matching.recorded_calls import load
 from osprotocol._runtime.operations.steps.call import StepCall
+from osprotocol._runtime.operations.steps.failed_items import item_fields, item_of_step
 from osprotocol._runtime.operations.steps.sharing_codec import SHARED, SharingCodec
 from osprotocol._runtime.redacted_errors import FailedStep, failed_steps
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays

@@ -16,8 +16,8 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Wait, Withdrawn
 from osprotocol._runtime.failures import error_info, summary_of
 from osprotocol._runtime.hosting.parallel_calls import wake_held_errors
-from osprotocol._runtime.operations.fan_out.failed_items import item_fields, item_of_step
 from osprotocol._runtime.operations.steps.call import StepCall
+from osprotocol._runtime.operations.steps.failed_items import item_fields, item_of_step
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._runtime.stored.events import KEY
 from osprotocol._text.excerpts import with_items

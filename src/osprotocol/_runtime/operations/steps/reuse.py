@@ -10,9 +10,9 @@ from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.compare import Match, MatchResult, uncertain_call_request
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.pools.parts import StepParts
-from osprotocol._runtime.operations.matching.outcome_requests import AcceptedRecord, Choice, GivenResult, OutcomeRequest
 from osprotocol._runtime.operations.matching.recorded_calls import record_reused
-from osprotocol._runtime.operations.matching.uncertain_calls import (
+from osprotocol._runtime.operations.requests.outcome_requests import AcceptedRecord, Choice, GivenResult, OutcomeRequest
+from osprotocol._runtime.operations.requests.uncertain_calls import (
     Request,
     find_uncertain_match,
     request_after_rollback,

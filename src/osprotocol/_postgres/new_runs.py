@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.state import RUN_COLUMNS, Event, RunState, reader_of
-from osprotocol._postgres.changes.notify_payload import NotifyPayload, lane_checksum
+from osprotocol._postgres.notify_payload import NotifyPayload, lane_checksum
 from osprotocol._store.rows import checksum, event_of_row
 from osprotocol._values.json import encode
 

@@ -11,10 +11,10 @@ import psycopg
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._postgres.changes.watermark import Watermark
-from osprotocol._postgres.commits.batches import rows_by_need
 from osprotocol._postgres.connections.connection import Connection, translated
 from osprotocol._postgres.connections.replication import Replication
+from osprotocol._postgres.reads.batches import rows_by_need
+from osprotocol._postgres.reads.watermark import Watermark
 from osprotocol._store.reader import Need, Reader, Unfetched
 from osprotocol._store.rows import run_of_row
 

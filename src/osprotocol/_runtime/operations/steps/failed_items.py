@@ -13,7 +13,7 @@ from osprotocol._foundation import limits
 from osprotocol._runtime.calls.describe import CallArguments, excerpt, is_last_encrypted, unpacked
 from osprotocol._runtime.core.branches import Branch, Withdrawn
 from osprotocol._runtime.failures import failed_items_of
-from osprotocol._runtime.operations.children.callees import starts_runs, workflow_call
+from osprotocol._runtime.operations.callees import starts_runs, workflow_call
 from osprotocol._runtime.operations.steps.call import StepCall
 from osprotocol._text.excerpts import cut, item_details, item_text, items_in
 from osprotocol._values.json import decode, encode
