@@ -69,7 +69,7 @@ class Parameters:
         self._codec: Codec[dict[str, Any]] = Codec(
             fields,
             self.what,
-            is_exact=all(kind in EXACT for kind in types.values()),
+            is_lossless=all(kind in EXACT for kind in types.values()),
             undeclared=[name for name, kind in types.items() if kind is Any],
             is_input=True,
         )

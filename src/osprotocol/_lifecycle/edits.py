@@ -84,7 +84,7 @@ class Editable:
     @property
     def compared_schema(self) -> dict[str, Any]:
         """The schema as the journal has its digest."""
-        return self._codec.shared_schema(with_names=False) if self.has_type else self.schema
+        return self._codec.shared_schema(with_extensions=False) if self.has_type else self.schema
 
     @property
     def stored_schema(self) -> dict[str, Any]:

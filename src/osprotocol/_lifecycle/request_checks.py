@@ -121,7 +121,7 @@ def input_request(
     key: int, epoch: int | None, position: str | None, prompt: str, answer: Codec[Any], timeout_ms: int | None
 ) -> c.OpenRequest:
     """Return the command that opens an input request."""
-    schema = answer.shared_schema(with_names=True)
+    schema = answer.shared_schema(with_extensions=True)
     return c.OpenRequest(
         epoch=epoch,
         key=key,

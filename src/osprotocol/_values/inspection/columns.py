@@ -90,9 +90,8 @@ def regrouped(items: Iterable[T], sizes: Iterable[int]) -> list[list[T]]:
 def by_class(function: Callable[..., list[T]], values: list[Any], *parallel_columns: list[Any]) -> list[T]:
     """Call a function once for each class among the values, and return its results in the order of the values.
 
-    Args:
-        function: called as ``function(cls, values_of_cls, *parallel_items)``. It returns one result for each value.
-        parallel_columns: lists that are as long as `values`, and are split into groups in the same way.
+    The call is ``function(cls, values_of_cls, *parallel_items)``, and must return one result for each value.
+    `parallel_columns` are lists as long as `values`, which are split into groups in the same way.
     """
     classes = set(map(type, values))
     if len(classes) == 1:

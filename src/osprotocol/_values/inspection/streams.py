@@ -2,7 +2,7 @@
 
 A step that reads from an iterator changes it for the next reader. A second try of the step would then get fewer items,
 and a replay, which skips the step, would leave the iterator unread. The runtime uses this module to find such
-arguments, and to rewind them between tries where that is possible (`_runtime/operations/single_use.py`).
+arguments, and to rewind them between tries where that is possible (see its `single_use.py`).
 """
 
 from __future__ import annotations
@@ -99,10 +99,8 @@ def _extent(stream: Any) -> Any:
 def _rewind(stream: Any, state: tuple[int, Any] | None) -> bool:
     """Seek a stream back to a saved position, and return whether it is now as it was then.
 
-    If the stream has been written to, only a `BytesIO` gets its old content back.
-
-    Args:
-        state: the saved position and `_extent`; None if they could not be read.
+    `state` is the saved position and `_extent`, or None if those could not be read. If the stream has been written to
+    since, only a `BytesIO` gets its old content back.
     """
     if state is None or stream.closed:
         return False

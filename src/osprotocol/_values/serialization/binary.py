@@ -1,4 +1,8 @@
-"""`bytes` as JSON: a plain string if they are UTF-8, otherwise a data URL, ``data:;base64,iVBORw0…``."""
+"""Writes `bytes` as JSON strings, and reads them back.
+
+By default, pydantic can write only bytes that are valid UTF-8. Those are still stored as a readable string. Any others
+are stored as a data URL, such as ``data:;base64,iVBORw0…``.
+"""
 
 from __future__ import annotations
 
@@ -14,24 +18,26 @@ _DATA_URL_PREFIX = "data:;base64,"
 
 
 class _DataUrl(bytes):
-    """Bytes that are encoded already."""
+    """Bytes that already hold a data URL, which `to_text` must not encode a second time."""
 
 
 def as_utf8(value: bytes) -> bytes:
-    """Bytes that pydantic can write without a declared type: themselves, or their data URL."""
+    """Return bytes that pydantic can write by itself: the same object if it is UTF-8, and otherwise its data URL."""
     return value if is_utf8(value) else _DataUrl(to_text(value).encode())
 
 
 def to_text(value: bytes) -> str:
-    """The JSON string for any bytes."""
+    """Return the string that is stored for some bytes."""
     if type(value) is _DataUrl:
         return value.decode()
+    # Two cases need a data URL: bytes that are not UTF-8, and text that starts like a data URL and would be decoded by
+    # mistake.
     text = value.decode() if is_utf8(value) else _DATA_URL_PREFIX
     return _DATA_URL_PREFIX + b64encode(value).decode() if text.startswith(_DATA_URL_PREFIX) else text
 
 
 def from_text(value: Any) -> Any:
-    """The bytes in a data URL; any other value as it is."""
+    """Decode a data URL to bytes. Return any other value unchanged."""
     if isinstance(value, str) and value.startswith(_DATA_URL_PREFIX):
         return b64decode(value[len(_DATA_URL_PREFIX) :], validate=True)
     return value
@@ -41,16 +47,19 @@ _Bytes = Annotated[bytes, BeforeValidator(from_text), PlainSerializer(to_text, r
 
 
 def with_any_bytes(annotation: Any) -> Any:
-    """Return the type with its `bytes` accepting any binary data. Fields of models keep their own configuration."""
+    """Return a type in which each `bytes` can store any binary data.
+
+    Only the annotation and its type arguments are rewritten. The fields of models keep their own configuration.
+    """
     if annotation is bytes:
         return _Bytes
-    origin, parts = get_origin(annotation), get_args(annotation)
+    origin, arguments = get_origin(annotation), get_args(annotation)
     if origin is None or origin is Literal:
         return annotation
     if origin is Annotated:
-        inner = with_any_bytes(parts[0])
-        return annotation if inner is parts[0] else Annotated[(inner, *parts[1:])]
-    converted = tuple(map(with_any_bytes, parts))
-    if all(new is old for new, old in zip(converted, parts, strict=True)):
+        inner = with_any_bytes(arguments[0])
+        return annotation if inner is arguments[0] else Annotated[(inner, *arguments[1:])]
+    converted = tuple(map(with_any_bytes, arguments))
+    if all(new is old for new, old in zip(converted, arguments, strict=True)):
         return annotation
     return Union[converted] if origin in (Union, UnionType) else origin[converted]  # noqa: UP007 - built at run time

@@ -1,7 +1,12 @@
-"""Values to JSON and back: the only doors through which user data enters and leaves the store.
+"""`Codec` converts the values of one declared type, such as a step's result, to stored JSON and back.
 
-Each value is read back before it is stored. What its JSON does not say goes into the annex. What is lost all the same
-is reported, and a value that would change is rejected with the path of the offending part.
+A replay gets the stored value instead of the original, so `Codec.dump` reads each value back and compares the two. A
+difference that can be undone, such as a time zone's name, becomes a *note* in the type metadata that follows the JSON.
+A difference that leaves the value usable is reported as a *loss*. Any other is rejected, with the path of the part.
+
+*Plain* data consists only of JSON's own classes (`PLAIN`), and skips most checks. An *undeclared* value has the type
+`Any`. The *provenance* is the note that records which classes were written, so that a union reads back the same ones.
+The `classes` that methods pass around are all the classes in a value before validation.
 """
 
 from __future__ import annotations
@@ -55,21 +60,32 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 Report: TypeAlias = Callable[[str, list[Loss]], None]
-"""Is told what is lost of a value, with the name of that value. It may raise to reject the value."""
+"""A callback that receives a value's name and its losses. It may raise to reject the value."""
 
 EXACT = (str, int, bool, type(None))
+"""The types whose values always come back unchanged from JSON."""
 _SHORT_TEXT: Final = 128
+"""The length up to which an ASCII string is written without checks, since it can neither fail nor be too large."""
 _UNDECLARED: Final[frozenset[type]] = frozenset(
     (list, tuple, deque, dict, OrderedDict, Counter, defaultdict, SimpleNamespace)
 )
 """The containers that need no declared type."""
 _MANY_OBJECTS_BYTES: Final = 65_536
-"""Longer JSON is read while the garbage collector rests."""
+"""The size of JSON above which the garbage collector is paused for reading, which allocates many objects."""
 _RESTORE_ERRORS = (ValueError, TypeError, LookupError, AttributeError, ArithmeticError, ImportError, OSError, re.error)
+"""The errors that damaged notes, or notes that cannot be applied in this process, may raise."""
 
 
 class _Way(NamedTuple):
-    """How a value is written and read."""
+    """The options with which a value is written and read back.
+
+    Attributes:
+        is_exact: use the type's exact validator and serializer, which read each field by the key that was written and
+            keep the fields that a constructor would compute again. The note ``exact`` makes `load` do the same.
+        by_alias: pydantic's option; None leaves it to each class's configuration.
+        exclude_unset: pydantic's option to omit the fields that were never set.
+        encodes_bytes: write bytes that are not UTF-8 as data URLs.
+    """
 
     is_exact: bool = False
     by_alias: bool | None = None
@@ -81,14 +97,23 @@ _USUAL: Final = _Way()
 _WAYS: Final = (
     _USUAL,
     _Way(is_exact=True),
-    _Way(by_alias=True),  # for a validator that looks at the raw keys
-    _Way(exclude_unset=True),  # for a default that is not valid, or a validator that looks at what is set
+    _Way(by_alias=True),  # For a validator that looks at the raw keys.
+    _Way(exclude_unset=True),  # For an invalid default, or a validator that looks at which fields are set.
 )
-"""In the order in which they are tried. The last two change the shape of the JSON."""
+"""The strategies in the order in which they are tried. The last two change the shape of the JSON."""
 
 
 class _Checked(NamedTuple):
-    """A value's JSON, what comes back from it with these notes, and what is lost or changed all the same."""
+    """The outcome of writing a value and reading it back.
+
+    Attributes:
+        data: the JSON, without type metadata.
+        back: the value that `load` will return, with the notes applied.
+        notes: what the type metadata has to record.
+        losses: what is dropped in spite of the notes, such as a private attribute.
+        changes: the parts that come back unequal, although they produce the same JSON.
+        is_stable: whether the result qualifies as `Stable`.
+    """
 
     data: bytes
     back: Any
@@ -99,13 +124,22 @@ class _Checked(NamedTuple):
 
 
 class Stable(tuple[bytes, Any]):
-    """What `dump` returns for plain data that came back equal, without user code: a second dump gives the same JSON."""
+    """A result of `Codec.dump` that is known to stay the same if the value is dumped again.
+
+    This holds for plain data that came back equal without running user code. A task uses it to skip the second dump
+    when its step's result becomes the result of the run.
+    """
 
     __slots__ = ()
 
 
 class _Drained(NamedTuple):
-    """A value whose iterators were read and that is ready to be written, and the classes that were in it."""
+    """A value that `Codec.drain` has already prepared, so that `Codec.dump` does not validate it again.
+
+    Attributes:
+        value: the value, with the items of its iterators read into lists.
+        classes: the classes that were in the value before validation.
+    """
 
     value: Any
     classes: set[type]
@@ -118,18 +152,21 @@ def _validate_as_json(validator: SchemaValidator, value: Any) -> Any:
 class Codec(Generic[T]):
     """Validates, stores and restores the values of one type.
 
+    The type is compiled on first use, so the names in its annotation need not exist earlier.
+
     Args:
-        annotation: the type; ``Any`` means JSON's own values, those of `FROM_TEXT`, bytes, arrays and frames only.
+        annotation: the type. ``Any`` allows only what needs no declared type: JSON's own values, the containers in
+            `_UNDECLARED`, the classes in `FROM_TEXT`, bytes, arrays and frames.
         what: how errors name the value, for example "result of step 'load'".
-        is_exact: whatever fits the type comes back the same from JSON, as a text does. It need not be tried.
-        undeclared: the fields of the type that have no declared type themselves.
-        is_input: its JSON gets a digest, so the sets in it are written in order.
-        is_step_result: errors advise a `StepCodec`, which only a step can have.
+        is_lossless: whether every valid value comes back unchanged, as a string does, so that it need not be read back.
+        undeclared: the names of the type's fields that have no declared type themselves.
+        is_input: whether the values are inputs. Their JSON gets a digest, so their sets are written in sorted order.
+        is_step_result: whether errors should suggest a `StepCodec`, which only a step can have.
 
     Attributes:
-        has_classes: whether the type has a model or a dataclass; known after its first use.
-        has_optional_keys: likewise for a TypedDict that does not require all its keys.
-        is_checked: whether `check` has nothing left to do.
+        has_classes: whether the type contains a model or a dataclass. False until the type is compiled.
+        has_optional_keys: whether the type contains a TypedDict with optional keys. False until the type is compiled.
+        is_checked: whether `check` has passed or is unnecessary, so that callers can skip it.
     """
 
     __slots__ = (
@@ -151,14 +188,15 @@ class Codec(Generic[T]):
         annotation: Any,
         what: str,
         *,
-        is_exact: bool = False,
+        is_lossless: bool = False,
         undeclared: Collection[str] = (),
         is_input: bool = False,
         is_step_result: bool = False,
     ) -> None:
         self.annotation, self.what = annotation, what
         self.is_checked, self.has_classes, self.has_optional_keys = annotation is Any, False, False
-        self._is_exact = is_exact or annotation in EXACT or annotation is bytes
+        self._is_exact = is_lossless or annotation in EXACT or annotation is bytes
+        # These are paths from the root of the value. The empty path stands for the whole value.
         self._undeclared = [()] if annotation is Any else [(name,) for name in undeclared]
         self._compiled: CompiledType | None = None
         self._is_input = is_input
@@ -166,10 +204,10 @@ class Codec(Generic[T]):
         self._runs_user_code = False
 
     def prepare(self) -> CompiledType:
-        """Compile the type. That happens with its first use, when all names in it have to exist.
+        """Return the compiled type, compiling it on the first call. All names in the annotation must exist by then.
 
         Raises:
-            WorkflowDefinitionError: its values cannot be stored.
+            WorkflowDefinitionError: values of the type cannot be stored.
         """
         if self._compiled is None:
             compiled = self._compile()
@@ -187,38 +225,45 @@ class Codec(Generic[T]):
             raise self._unsupported(str(error)) from None
 
     def check(self) -> None:
-        """Find out before there is a value whether it could be stored.
+        """Check that values of the type can be stored, before any work is spent on producing one.
 
         Raises:
-            WorkflowDefinitionError: it could not.
+            WorkflowDefinitionError: no value of the type can be stored.
         """
         if self.annotation is not Any and (obstacle := self.prepare().obstacle) is not None:
             raise self._unsupported(obstacle)
         self.is_checked = True
 
-    def _unsupported(self, why: str) -> WorkflowDefinitionError:
-        other = OR_CODEC if self._is_step_result else "because only the result of a step can have a codec="
-        advice = f"use a dataclass or a pydantic model of plain data, {other}"
-        return WorkflowDefinitionError(self.what, f"its type is not supported: {why}; {advice}")
+    def _unsupported(self, reason: str) -> WorkflowDefinitionError:
+        codec_advice = OR_CODEC if self._is_step_result else "because only the result of a step can have a codec="
+        advice = f"use a dataclass or a pydantic model of plain data, {codec_advice}"
+        return WorkflowDefinitionError(self.what, f"its type is not supported: {reason}; {advice}")
 
-    def schema(self, *, with_names: bool = True) -> dict[str, Any]:
-        """The JSON Schema of the type; without names, as pydantic makes it, and as journals have its digest."""
-        return deepcopy(self.shared_schema(with_names=with_names))
+    def schema(self, *, with_extensions: bool = True) -> dict[str, Any]:
+        """Return the JSON Schema of the type, as a copy that the caller may change.
 
-    def shared_schema(self, *, with_names: bool) -> dict[str, Any]:
-        """As `schema`, for whoever does not change it."""
+        Args:
+            with_extensions: add our own keywords, such as ``x-otherNames``. Journals store digests of the schema
+                without them.
+        """
+        return deepcopy(self.shared_schema(with_extensions=with_extensions))
+
+    def shared_schema(self, *, with_extensions: bool) -> dict[str, Any]:
+        """Return the same JSON Schema as `schema`, without copying it. The caller must not change it."""
         if self.annotation is Any:
             return {}
         compiled = self._compiled or self._compile()
-        if compiled.v1_class is None:  # else only its use fails: a server describes all its workflows, used or not
+        # `prepare` rejects a pydantic.v1 class. Describing it must still work, because a server describes all its
+        # workflows, even unused ones.
+        if compiled.v1_class is None:
             self.prepare()
-        return compiled.json_schema(with_names=with_names)
+        return compiled.json_schema(with_extensions=with_extensions)
 
     def validate(self, value: Any) -> T:
-        """The value as the type, from Python data.
+        """Validate Python data, and return it converted to the type.
 
         Raises:
-            InvalidValueError: with the path of each problem.
+            InvalidValueError: the value does not fit the type. The error has the path of each problem.
         """
         if self.annotation is Any:
             return value  # type: ignore[no-any-return]
@@ -231,14 +276,19 @@ class Codec(Generic[T]):
     def _invalid(
         self, error: ValidationError, get_value: Callable[[], Any], validate: Callable[[Any], object]
     ) -> InvalidValueError:
+        """Convert a pydantic error to an `InvalidValueError`.
+
+        Listing very many problems is slow, so the first ones are taken from a second validation of a sample of the
+        value, for which `get_value` and `validate` are called. That is avoided if it could run user code again.
+        """
         problems = problems_of(error) if self._runs_user_code else sampled_problems(error, get_value, validate)
         return InvalidValueError(self.what, problems)
 
     def load(self, data: bytes | str) -> T:
-        """The value that was stored.
+        """Return the value that stored JSON describes, with the notes in its type metadata applied.
 
         Raises:
-            InvalidValueError: the data does not fit the type.
+            InvalidValueError: the data does not fit the type, or its type metadata is damaged.
         """
         if len(data) > _MANY_OBJECTS_BYTES and gc.isenabled():
             return without_collections(Codec.load, self, data)  # type: ignore[no-any-return]
@@ -248,6 +298,7 @@ class Codec(Generic[T]):
                 value = from_json(data)
             except ValueError as error:
                 raise InvalidValueError(self.what, (("$", f"is not JSON: {error}"),)) from None
+        # The provenance matters only if the type has a union in which one class could be taken for another.
         elif notes and PROVENANCE in notes and ((members := self.prepare().members).rivals or members.lookalikes):
             value = self._restoring(self.read_members, data, notes)[0]
         else:
@@ -261,16 +312,17 @@ class Codec(Generic[T]):
 
     def read_members(self, data: bytes | str, notes: Notes) -> tuple[Any, bool]:
         """As `CompiledType.read`, for a value with a provenance."""
-        compiled, written = self.prepare(), Provenance(*notes[PROVENANCE])
+        compiled, provenance = self.prepare(), Provenance(*notes[PROVENANCE])
         try:
-            value, is_tagged = compiled.read(data, written, is_exact="exact" in notes)
+            value, needed_provenance = compiled.read(data, provenance, is_exact="exact" in notes)
         except ValidationError as error:
             raise InvalidValueError(self.what, problems_of(error)) from None
-        if written.count_by_class and compiled.members.lookalikes:
-            compiled.members.reject_guess(self.what, written.count_by_class, value)
-        return value, is_tagged
+        if provenance.count_by_class and compiled.members.lookalikes:
+            compiled.members.reject_guess(self.what, provenance.count_by_class, value)
+        return value, needed_provenance
 
     def _restoring(self, function: Callable[..., Any], *arguments: Any) -> Any:
+        """Call a function that reads or applies notes, and translate its errors to `InvalidValueError`."""
         try:
             return function(*arguments)
         except InvalidValueError:
@@ -279,84 +331,101 @@ class Codec(Generic[T]):
             raise InvalidValueError(self.what, (("$", f"cannot be restored: {error}"),)) from None
 
     def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, T]:
-        """JSON of the value with its annex, and the value as it will come back from that.
+        """Return the JSON to store, including its type metadata, and the value that `load` will return for it.
+
+        Args:
+            value: the value to store, or the result of `drain`.
+            report: called with the losses, if there are any.
 
         Raises:
-            InvalidValueError: it does not fit the type, or does not survive (NaN, secrets, a tuple as a key).
+            InvalidValueError: the value does not fit the type, or would not survive (NaN, secrets, a tuple as a key).
             LimitExceededError: the JSON is larger than VALUE_BYTES.
             WorkflowDefinitionError: no value of the type can be stored.
         """
         if self._is_exact or (self.annotation is Any and type(value) in EXACT):
             return self._dump_exact(value)
-        valid, classes = value if type(value) is _Drained else self._validated(value, None)  # `drain` validates too
+        # `drain` has already validated a `_Drained` value.
+        valid, classes = value if type(value) is _Drained else self._validated(value, None)
         checked = self._write_and_check(valid, classes)
-        secrets = self._compiled.secrets if self._compiled else None
-        if checked.is_stable and not secrets:  # most values: plain data, with nothing to note or report
+        secrets_schema = self._compiled.secrets if self._compiled else None
+        if checked.is_stable and not secrets_schema:  # Most values are plain data, with no notes and no losses.
             return Stable((checked.data, checked.back))
-        data = self._with_metadata(checked, valid, classes, secrets)
-        lost = checked.losses + checked.changes
-        if lost and report is not None:
-            report(self.what, lost)
+        data = self._with_metadata(checked, valid, classes, secrets_schema)
+        losses = checked.losses + checked.changes
+        if losses and report is not None:
+            report(self.what, losses)
         if self._is_input and self._may_have_former_order(classes):
+            # Releases up to 0.3.0 did not sort sets. Attach that JSON too, since a stored run or digest may have it.
             data = with_former(data, self.dump, value)
         return Stable((data, checked.back)) if checked.is_stable else (data, checked.back)
 
     def _dump_exact(self, value: Any) -> tuple[bytes, T]:
-        """As `dump`, for a value that always comes back the same, and so needs no check."""
+        """Dump a value that always comes back unchanged, without reading it back."""
         try:
-            back: Any = value if self.annotation is Any else self.validate(value)
+            valid: Any = value if self.annotation is Any else self.validate(value)
         except InvalidValueError:
+            # The value may contain one of Django's lazy strings, which pydantic does not accept as a str.
             if (plain := with_plain_text(value, self.what)) is value:
                 raise
-            back = self.validate(plain)
-        is_short = back is None or (type(back) is int and back.bit_length() <= 64)
+            valid = self.validate(plain)
+        is_short = valid is None or (type(valid) is int and valid.bit_length() <= 64)
         if is_short:
-            return to_json(back), back  # it cannot fail or exceed a limit
-        is_short_text = type(back) is str and len(back) <= _SHORT_TEXT and back.isascii()
-        data = to_json(back) if is_short_text else self.write(back)
-        return Stable((data, back)) if type(back) is str else (data, back)  # only text is worth it
+            return to_json(valid), valid  # Writing this can neither fail nor exceed a limit.
+        is_short_text = type(valid) is str and len(valid) <= _SHORT_TEXT and valid.isascii()
+        data = to_json(valid) if is_short_text else self.write(valid)
+        # Skipping a second dump pays off only for a string.
+        return Stable((data, valid)) if type(valid) is str else (data, valid)
 
     def _write_and_check(self, value: Any, classes: set[type]) -> _Checked:
-        """Try each way of writing until one brings the value back. If none does, the usual way's outcome counts."""
+        """Try each strategy of writing until one brings the value back, and return its outcome.
+
+        If none does, the outcome of the usual strategy is returned, or its error is raised.
+        """
         writable = value if classes <= PLAIN else with_plain_times(value, classes, self.what)
-        ways: tuple[_Way, ...] = (_USUAL,) if self.annotation is Any else _WAYS
+        strategies: tuple[_Way, ...] = (_USUAL,) if self.annotation is Any else _WAYS
         if bytes in classes:
-            ways += tuple(way._replace(encodes_bytes=True) for way in ways)
-        usual: _Checked | InvalidValueError | None = None
-        for way in ways:
+            strategies += tuple(strategy._replace(encodes_bytes=True) for strategy in strategies)
+        usual_outcome: _Checked | InvalidValueError | None = None
+        for strategy in strategies:
             try:
-                checked = self._check(value, classes, self.write(writable, way), way)
+                checked = self._check(value, classes, self.write(writable, strategy), strategy)
             except InvalidValueError as error:
-                usual = usual or error
+                usual_outcome = usual_outcome or error
                 continue
-            exact_may_do_better = checked.changes and way is _USUAL and self.prepare().needs_exact
+            # Changes are acceptable, but keep looking if they may come from aliases or a constructor, which the exact
+            # strategy handles.
+            exact_may_do_better = checked.changes and strategy is _USUAL and self.prepare().needs_exact
             if not exact_may_do_better:
                 return checked
-            usual = checked
-        if isinstance(usual, _Checked):
-            return usual
-        raise cast(InvalidValueError, usual)
+            usual_outcome = checked
+        if isinstance(usual_outcome, _Checked):
+            return usual_outcome
+        raise cast(InvalidValueError, usual_outcome)
 
     def _with_metadata(
-        self, checked: _Checked, value: Any, classes: set[type], secrets: dict[str, Any] | None
+        self, checked: _Checked, value: Any, classes: set[type], secrets_schema: dict[str, Any] | None
     ) -> bytes:
         """What is stored: the JSON, followed by its notes and the mark of its declared secrets."""
         data = checked.data
         if checked.notes:
             data += metadata_for(checked.notes).encode()
-        may_have_secrets = secrets or (not classes <= PLAIN and any(map(schema_with_secrets, classes)))
+        may_have_secrets = secrets_schema or (not classes <= PLAIN and any(map(schema_with_secrets, classes)))
         if may_have_secrets:
-            data = marked(data.decode(), value, secrets).encode()
+            data = marked(data.decode(), value, secrets_schema).encode()
         if len(data) > limits.VALUE_BYTES:
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", limits.VALUE_BYTES)
         return data
 
     def _may_have_former_order(self, classes: set[type]) -> bool:
-        """Whether a value has sets, and can be written once more as the releases that did not sort them would."""
+        """Return whether a value has sets, and can be written a second time without sorting them."""
         has_sets = classes & SETS or (self._compiled and self._compiled.has_sets)
-        return bool(has_sets) and not any(map(is_lazy, classes - {range}))  # an iterator cannot be read again
+        return bool(has_sets) and not any(map(is_lazy, classes - {range}))  # An iterator cannot be read a second time.
 
-    def _validated(self, value: Any, within: Allowance | None) -> tuple[Any, set[type]]:
+    def _validated(self, value: Any, budget: Allowance | None) -> tuple[Any, set[type]]:
+        """Return a value validated and ready to be written, and the classes that it had before validation.
+
+        `budget` limits what the value's iterators may yield; None creates a new budget if one is needed.
+        """
         classes = {type(value)} if type(value) in SCALARS else classes_in(value)
         if not classes <= PLAIN and any(map(is_lazy_text, classes)):
             classes = classes_in(value := with_plain_text(value, self.what))
@@ -366,165 +435,216 @@ class Codec(Generic[T]):
                 self._check_undeclared(value, "$", 0)
             return value, classes
         has_lazy = (self._compiled or self.prepare()).has_iterables or (not is_plain and any(map(is_lazy, classes)))
-        may_list = classes & SETS and self.prepare().may_list_sets
-        given = with_sorted_sets(value, in_records=False) if may_list else value
-        valid = self._validate_lazy(given, within) if has_lazy else self.validate(given)
-        if not is_plain and self._compiled and self._compiled.members.lookalikes:  # validation rebuilds named tuples
+        # Validation may turn a set into a list, whose order would differ between processes. So validate stand-ins for
+        # the sets that iterate in sorted order.
+        may_list_sets = classes & SETS and self.prepare().may_list_sets
+        ordered = with_sorted_sets(value, in_records=False) if may_list_sets else value
+        valid = self._validate_lazy(ordered, budget) if has_lazy else self.validate(ordered)
+        # Validation rebuilds named tuples, so a union may already have swapped one class for another.
+        if not is_plain and self._compiled and self._compiled.members.lookalikes:
             self._compiled.members.reject_guess(self.what, census(value), valid)
-        if may_list:  # a validator may have passed one on
+        if may_list_sets:  # A stand-in may have survived validation. Turn it back into an ordinary set.
             valid = replace_parts(valid, is_stand_in, lambda part, path: part.copy(), self.what)
+        # Validation turns subclasses such as Counter into plain dicts, so give them their classes back.
         return valid if is_plain or classes.isdisjoint(DICTS) else with_dict_classes(valid, value), classes
 
     def drain(self, value: Any) -> Any:
-        """Read the iterators in a step's result wherever the type asks for their items. Pass the outcome to `dump`.
+        """Read the iterators in a step's result wherever the type asks for their items. Pass the result to `dump`.
+
+        Reading an iterator runs the user's code. Unlike `dump`, this method lets that code's exceptions through
+        unchanged.
 
         Raises:
-            Exception: whatever an iterator raises, or `dump` would.
+            Exception: whatever an iterator raises, or the validation in `dump` would.
         """
         if self._is_exact or self.annotation is Any or type(value) is _Drained:
             return value if type(value) is _Drained else with_plain_text(value, self.what)
-        within = Allowance(self.what, "VALUE_BYTES")
+        budget = Allowance(self.what, "VALUE_BYTES")
         is_iterator = type(value) not in (dict, list) and is_single_use(value) and isinstance(value, Iterable)
         if is_iterator and (get_origin(self.annotation) or self.annotation) in (list, tuple, set, frozenset):
-            return self.drain(within.drain(value))
+            return self.drain(budget.drain(value))
         try:
-            value = tuple.__new__(_Drained, self._validated(value, within))
+            value = tuple.__new__(_Drained, self._validated(value, budget))
         except InvalidValueError:
-            if within.error is None:
+            if budget.error is None:
                 raise
-        if within.error is not None:  # even if another member of a union has accepted the rest
-            raise within.error
+        # Raise an iterator's own error, even if another member of a union has accepted the remaining items.
+        if budget.error is not None:
+            raise budget.error
         return value
 
-    def write(self, value: Any, way: _Way = _USUAL) -> bytes:
-        """JSON of a valid value, without its annex and without any check."""
-        if way.encodes_bytes:
+    def write(self, value: Any, strategy: _Way = _USUAL) -> bytes:
+        """Return the JSON of a validated value, without type metadata and without reading it back.
+
+        Raises:
+            InvalidValueError: a part has no JSON form.
+            LimitExceededError: the JSON is larger than VALUE_BYTES.
+        """
+        if strategy.encodes_bytes:
             value = replace_parts(value, lambda cls: cls is bytes, lambda part, path: as_utf8(part), self.what)
-        unknown: list[type] = []
-        fallback = partial(to_data, unknown=unknown)
+        unknown_classes: list[type] = []
+        fallback = partial(to_data, unknown_classes=unknown_classes)
         try:
             if self._compiled is None or self.annotation is Any:
                 data = to_json(value, fallback=fallback, inf_nan_mode="null")
             else:
                 value = self._in_order(value) if self._compiled.has_sets else value
-                serializer = self._compiled.exact_serializer if way.is_exact else self._compiled.serializer
+                serializer = self._compiled.exact_serializer if strategy.is_exact else self._compiled.serializer
                 data = serializer.to_json(
-                    value, by_alias=way.by_alias, exclude_unset=way.exclude_unset, fallback=fallback, warnings=False
+                    value,
+                    by_alias=strategy.by_alias,
+                    exclude_unset=strategy.exclude_unset,
+                    fallback=fallback,
+                    warnings=False,
                 )
         except WRITE_ERRORS as error:
             raise unwritable(
-                self.what, value, error, is_step_result=self._is_step_result, met_unknown_class=bool(unknown)
+                self.what, value, error, is_step_result=self._is_step_result, met_unknown_class=bool(unknown_classes)
             ) from None
         if len(data) > limits.VALUE_BYTES:
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", limits.VALUE_BYTES)
         return data
 
-    def _check(self, value: Any, classes: set[type], data: bytes, way: _Way) -> _Checked:
-        """Compare a valid value with what is read from its JSON. `classes` are those before it was validated."""
+    def _check(self, value: Any, classes: set[type], data: bytes, strategy: _Way) -> _Checked:
+        """Read the JSON `data` back, and compare the result with the validated value that it was written from.
+
+        Raises:
+            InvalidValueError: the value does not survive this strategy.
+        """
         if len(data) > _MANY_OBJECTS_BYTES and gc.isenabled():
-            return without_collections(self._check, value, classes, data, way)
+            return without_collections(self._check, value, classes, data, strategy)
+        # Each level takes two brackets, so shorter JSON cannot be too deep.
         if len(data) > 2 * limits.JSON_DEPTH and is_too_deep(data):
             raise InvalidValueError(self.what, (find_problem(value) or ("$", TOO_DEEP),))
-        back, written = self._read_back(value, data, way)
-        if self._is_equality_enough(value, classes) and is_equal(value, back):
-            is_stable = way is _USUAL and classes <= PLAIN and not self._runs_user_code
-            return _Checked(data, back, {}, [], [], is_stable)
+        loaded, provenance = self._read_back(value, data, strategy)
+        if self._is_equality_enough(value, classes) and is_equal(value, loaded):
+            is_stable = strategy is _USUAL and classes <= PLAIN and not self._runs_user_code
+            return _Checked(data, loaded, {}, [], [], is_stable)
         if self.annotation is Any and classes <= PLAIN:
-            self._check_undeclared(value, "$", 0)  # validation skips this for plain data, which rarely gets here
-        checked = self._compare(value, back, data, way)
-        if written is not None:
-            checked.notes.update(written.as_notes())
-        if way.is_exact:
+            # `_validated` skips this check for plain data. Run it now, to explain why the value came back unequal.
+            self._check_undeclared(value, "$", 0)
+        checked = self._compare(value, loaded, data, strategy)
+        if provenance is not None:
+            checked.notes.update(provenance.as_notes())
+        if strategy.is_exact:
             checked.notes["exact"] = True
         return checked
 
-    def _read_back(self, value: Any, data: bytes, way: _Way) -> tuple[Any, Provenance | None]:
-        """What `load` will read from a value's JSON before it applies notes, and the provenance that it needs."""
+    def _read_back(self, value: Any, data: bytes, strategy: _Way) -> tuple[Any, Provenance | None]:
+        """Return the value that `load` will read from the JSON before it applies notes, and the provenance to store.
+
+        The provenance is None if the type has no models or dataclasses.
+        """
         compiled = self._compiled
         if compiled is None or self.annotation is Any:
             read: Callable[[bytes], Any] = from_json
         else:
-            read = (compiled.exact if way.is_exact else compiled.usual).validate_json
-        written = self._provenance(value, way) if self.has_classes else None
+            read = (compiled.exact if strategy.is_exact else compiled.usual).validate_json
+        provenance = self._provenance(value, strategy) if self.has_classes else None
         try:
-            if compiled is None or written is None or not compiled.members.rivals:
-                return read(data), written  # no union has to choose between classes
-            if compiled.has_serializers and compiled.is_rearranged(value, data, written):
-                written = Provenance()
-            back, is_needed = compiled.read(data, written, is_exact=way.is_exact)
-        except (ValueError, TypeError, LookupError) as error:  # validators that expect other keys raise these
+            if compiled is None or provenance is None or not compiled.members.rivals:
+                return read(data), provenance  # No union has to choose between classes.
+            if compiled.has_serializers and compiled.is_rearranged(value, data, provenance):
+                # A serializer has reordered the records, so the provenance would assign them the wrong classes.
+                provenance = Provenance()
+            loaded, is_needed = compiled.read(data, provenance, is_exact=strategy.is_exact)
+        # The user's validators raise these if they expect other keys.
+        except (ValueError, TypeError, LookupError) as error:
             raise InvalidValueError(self.what, (self._unreadable(value, error),)) from None
-        return back, written._replace(is_needed=is_needed)
+        return loaded, provenance._replace(is_needed=is_needed)
 
     def _is_equality_enough(self, value: Any, classes: set[type]) -> bool:
-        """Whether a value has nothing that `==` overlooks, such as a time zone or the class of a dict."""
+        """Return whether the value has nothing that `==` overlooks, such as a time zone or the class of a dict."""
         compiled = self._compiled
         if compiled is None or self.annotation is Any:
             return classes <= PLAIN
         if compiled.is_simple and classes.isdisjoint(DICTS):
             return True
-        # Validation may have made other classes of plain data.
+        # Validation may have converted plain data to other classes, such as a string to a datetime.
         return classes <= PLAIN and (compiled.is_simple_if_plain or classes_in(value) <= PLAIN)
 
-    def _compare(self, value: Any, back: Any, data: bytes, way: _Way) -> _Checked:
-        """Compare part by part, for the notes and the losses. Rejects a value that would come back as another."""
+    def _compare(self, value: Any, loaded: Any, data: bytes, strategy: _Way) -> _Checked:
+        """Compare a value part by part with what was read from its JSON, to find the notes and the losses.
+
+        Raises:
+            InvalidValueError: the value would come back as a different one.
+        """
         compiled = None if self.annotation is Any else self._compiled
-        trip = RoundTrip(compiled.excluded if compiled else (), self._undeclared)
-        notes: Notes = self._restoring(trip.compare, value, back)
-        if compiled and (trip.losses or trip.problems):
-            compiled.members.reject_guess(self.what, census(value), back)
-        if trip.problems:
-            problem = trip.problems[0]
+        round_trip = RoundTrip(compiled.excluded if compiled else (), self._undeclared)
+        notes: Notes = self._restoring(round_trip.compare, value, loaded)
+        if compiled and (round_trip.losses or round_trip.problems):
+            # If the cause is a union that picked the wrong class, report that instead.
+            compiled.members.reject_guess(self.what, census(value), loaded)
+        if round_trip.problems:
+            problem = round_trip.problems[0]
             advice = f", {OR_CODEC}" if self._is_step_result and problem.lacks_type else ""
             raise InvalidValueError(self.what, ((problem.path, problem.message + advice),))
-        if trip.changes and self.write(back, way) != data:
-            raise InvalidValueError(self.what, ((trip.changes[0].path, "changes when it is stored as JSON"),))
-        return _Checked(data, self._restoring(restore, back, notes), notes, trip.losses, trip.changes)
+        # A part may come back unequal only if writing it again produces the same JSON.
+        if round_trip.changes and self.write(loaded, strategy) != data:
+            raise InvalidValueError(self.what, ((round_trip.changes[0].path, "changes when it is stored as JSON"),))
+        return _Checked(data, self._restoring(restore, loaded, notes), notes, round_trip.losses, round_trip.changes)
 
     def _in_order(self, value: Any) -> Any:
+        """Return an input with its sets in sorted order, and any other value unchanged."""
         return with_sorted_sets(value) if self._is_input and self.prepare().has_sets else value
 
-    def _provenance(self, value: Any, way: _Way) -> Provenance:
+    def _provenance(self, value: Any, strategy: _Way) -> Provenance:
+        """Return the provenance of a value: which classes it has where, and what the type declares about them.
+
+        A class's keys are included only if its JSON may not show them, because fields are omitted or added.
+        """
         members, layout = self.prepare().members, layout_of(self._in_order(value))
-        text, irregular = repr(layout), members.keys_by_class if way.exclude_unset else members.irregular
-        keys = {name: members.keys_by_class[name] for name in irregular if f"'{name}'" in text}
-        return Provenance(layout, members.checksum, [one for one in members.rivals if f"'{one}'" in text], False, keys)
+        layout_text, irregular = repr(layout), members.keys_by_class if strategy.exclude_unset else members.irregular
+        # Include only the classes that occur in this value. Searching the layout's repr saves walking it.
+        keys_by_class = {name: members.keys_by_class[name] for name in irregular if f"'{name}'" in layout_text}
+        return Provenance(
+            layout,
+            members.checksum,
+            [name for name in members.rivals if f"'{name}'" in layout_text],
+            False,
+            keys_by_class,
+        )
 
     def _unreadable(self, value: Any, error: Exception) -> tuple[str, str]:
-        path, why = problems_of(error)[0] if isinstance(error, ValidationError) else ("$", repr(error))
+        """Return the path and the message that explain why a value's JSON could not be read back."""
+        path, reason = problems_of(error)[0] if isinstance(error, ValidationError) else ("$", repr(error))
         if any(path.endswith(f".{name}") for _, name in (self._compiled.excluded if self._compiled else ())):
             return path, "is excluded from JSON, but is required; remove exclude from it, or give it a default"
         if "NaTType" in map(scalars.name_of, classes_in(value)):
-            why += "; NaT is stored as null, so declare it as 'datetime | None'"
-        return find_problem(value) or (path, f"cannot be read back from JSON: {why}")
+            reason += "; NaT is stored as null, so declare it as 'datetime | None'"
+        return find_problem(value) or (path, f"cannot be read back from JSON: {reason}")
 
-    def _validate_lazy(self, value: Any, within: Allowance | None) -> Any:
-        """A value that has iterators, as the type. They are read only where it asks for a collection."""
-        within = within or Allowance(self.what, "VALUE_BYTES")
-        token = allowance.set(within)
+    def _validate_lazy(self, value: Any, budget: Allowance | None) -> Any:
+        """Validate a value that has iterators. They are read, within the budget, only where the type asks for items."""
+        budget = budget or Allowance(self.what, "VALUE_BYTES")
+        token = allowance.set(budget)
         try:
             value = self.prepare().lazy.validate_python(value)
         except ValidationError as error:
             raise InvalidValueError(self.what, problems_of(error)) from None
         finally:
             allowance.reset(token)
-        return replace_parts(value, is_lazy, partial(self._left_lazy, within), self.what, self.prepare().excluded)
+        return replace_parts(value, is_lazy, partial(self._left_lazy, budget), self.what, self.prepare().excluded)
 
-    def _left_lazy(self, within: Allowance, lazy: Any, path: str) -> Any:
-        """What is written for something that validation has not read. Writing it would read any iterator."""
-        cls = type(lazy)
-        if cls is Restored or cls.__name__ == "ValidatorIterator":  # the `Iterable` field of a model
+    def _left_lazy(self, budget: Allowance, iterable: Any, path: str) -> Any:
+        """Return what to write for an iterable that validation has left unread.
+
+        pydantic would consume an iterator while writing it, without any limit. So the iterator of an `Iterable` field
+        is read here, within the budget, and any other is rejected unless a serializer of the user's may write it.
+        """
+        cls = type(iterable)
+        if cls is Restored or cls.__name__ == "ValidatorIterator":  # This is the `Iterable` field of a model.
             try:
-                return Drained(within.drain(lazy))
+                return Drained(budget.drain(iterable))
             except ValidationError as error:
                 raise InvalidValueError(self.what, ((path, problems_of(error)[0][1]),)) from None
         is_written_by_user = self.prepare().has_serializers and cls.__module__ not in ("builtins", "itertools")
-        if kind_of(lazy) == "iterator" and not is_written_by_user:
+        if kind_of(iterable) == "iterator" and not is_written_by_user:
             raise InvalidValueError(self.what, ((path, "can be read only once; use a list, or declare it as one"),))
-        return lazy
+        return iterable
 
     def _check_undeclared(self, value: Any, path: str, depth: int) -> None:
-        """Reject what could not come back without a declared type, before anything reads it."""
+        """Reject a value that could not come back without a declared type, before writing it consumes anything."""
         cls, problem = type(value), None
         if cls in EXACT or cls in FROM_TEXT or scalars.name_of(cls) is not None or kind_of(value) == "array":
             return
@@ -546,28 +666,29 @@ class Codec(Generic[T]):
             self._check_undeclared(part, path_to(path, key), depth + 1)
 
     def _problem_of_undeclared(self, cls: type) -> str:
-        """Return why a value of that class cannot be stored without a declared type, and what to do."""
-        if is_v1_model(cls):  # declaring it would not help
+        """Return why instances of a class cannot be stored without a declared type, and what to do about it."""
+        if is_v1_model(cls):  # Declaring the type would not help.
             return v1_problem(cls)
         problem = f"a {cls.__name__} value cannot be stored without a declared type; annotate the function"
         return f"{problem}, {OR_CODEC}" if self._is_step_result else problem
 
 
 class OwnCodec(Codec[T]):
-    """Values that a codec of the user's turns into JSON data and back."""
+    """The codec of a step with ``codec=``. The user's `StepCodec` converts values to undeclared data and back."""
 
     __slots__ = ("_own",)
 
-    def __init__(self, own: StepCodec[T], what: str) -> None:
+    def __init__(self, step_codec: StepCodec[T], what: str) -> None:
         super().__init__(Any, what, is_step_result=True)
-        self._own = own
+        self._own = step_codec
 
     def load(self, data: bytes | str) -> T:
         return self._own.load(super().load(data))
 
     def drain(self, value: Any) -> Any:
+        # The user's codec may consume an iterator, so it runs here, and `dump` reuses its result.
         return _Drained(self._own.dump(value), set()) if is_single_use(value) else value
 
     def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, T]:
-        data, back = super().dump(value.value if type(value) is _Drained else self._own.dump(value))
-        return data, self._own.load(back)
+        data, loaded = super().dump(value.value if type(value) is _Drained else self._own.dump(value))
+        return data, self._own.load(loaded)

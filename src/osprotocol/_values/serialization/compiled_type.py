@@ -1,8 +1,12 @@
-"""How pydantic validates, writes and reads one type for storage.
+"""Compiles a declared type into the pydantic validators and serializers that store its values.
 
-pydantic's own JSON does not always bring a value back: it writes names and reads aliases, writes computed fields that
-it then forbids, and knows no arrays. Where a type has such parts, a copy of its core schema is adapted and compiled.
-The user's classes stay as they are.
+pydantic's own JSON does not always bring a value back: it writes field names but reads aliases, it writes computed
+fields that it then forbids, and it does not know arrays or attrs classes. Where a type has such parts, a copy of its
+*core schema* is adapted and compiled; the user's classes are left as they are. The core schema is pydantic's internal
+description of a type, a tree of dicts that are called *nodes* here. A *record* is a model, a dataclass or a TypedDict.
+
+`Codec` gets a `CompiledType` from `compiled_type`, which caches it. `to_data` writes the values that pydantic does not
+know.
 """
 
 from __future__ import annotations
@@ -58,8 +62,10 @@ from osprotocol._values.serialization.pydantic_v1 import is_v1_model, reject_v1_
 from osprotocol.documents import Document
 
 Purpose: TypeAlias = Literal["usual", "exact", "lazy"]
+"""Which validator a schema is adapted for: `CompiledType.usual`, `CompiledType.exact` or `CompiledType.lazy`."""
 
 _SECRET: Final = re.compile("'writeOnly': True|'format': 'password'")
+"""Finds the keywords that declare a secret in the `repr` of a schema."""
 _COLLECTIONS: Final = ("list", "tuple", "set", "frozenset", "deque")
 _SIMPLE: Final = frozenset(
     (
@@ -67,30 +73,31 @@ _SIMPLE: Final = frozenset(
         *("default", "typed-dict", "typed-dict-field"),
     )
 )
-"""The nodes whose valid values have nothing that `==` does not compare."""
+"""The node types whose valid values have nothing that `==` overlooks, such as a time zone."""
 _SIMPLE_IF_PLAIN: Final = _SIMPLE - {"default"} | {"any"}
+"""The same for input that has only JSON's own values. Under ``any`` they stay so, but a default may be anything."""
 _RECORDS: Final = ("model", "dataclass", "typed-dict")
 _ALWAYS: Final = (*_RECORDS, "model-fields", "dataclass-args", "model-field", "dataclass-field", "typed-dict-field")
-"""The nodes whose inner schemas apply to every value."""
+"""The node types whose inner schemas apply to every value, unlike those of an optional value or a list."""
 _CHECKED: Final = [
     key for key in INNER if key not in ("python_schema", "strict_schema", "serialization", "definitions")
 ]
-"""The inner schemas that read stored JSON. Definitions are checked where they are referred to."""
+"""The keys of the inner schemas that read stored JSON. A definition is checked where it is referred to."""
 
 
 class _Position(NamedTuple):
-    """What the nodes around a node mean for it.
+    """What the enclosing nodes imply for a node, while `CompiledType._check` looks for unstorable parts.
 
     Attributes:
-        is_always: every value of the type has this part.
-        is_lenient: arbitrary types are allowed here, or a validator may convert them.
+        is_always: every value of the type has this part. If the part is unstorable, so is the type.
+        is_lenient: an enclosing class allows arbitrary types, or an enclosing validator may convert the value.
     """
 
     is_always: bool = True
     is_lenient: bool = False
 
     def inside(self, node: Node) -> _Position:
-        """The position of the inner schemas of a node that has this one."""
+        """Return the context for the inner schemas of `node`, given that this is the context of `node` itself."""
         kind = str(node.get("type"))
         cls = node.get("cls")
         config = getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", {})
@@ -104,30 +111,34 @@ class _Position(NamedTuple):
 
 
 class CompiledType:
-    """The compiled forms of one type.
+    """The validators and serializers of one type, and facts about the type that let `Codec` skip work.
+
+    The constructor walks the schema twice: `_check` looks for parts that cannot be stored, and `_adapted` builds the
+    adapted copy. The flags below are set as side effects of those walks.
 
     Attributes:
-        schema: pydantic's own core schema.
-        json_schema: returns the JSON Schema, which is shared and must not be changed.
-        usual: validates Python data, and reads JSON with aliases or names.
-        serializer: writes JSON; pass it `fallback=to_data`.
-        excluded: the fields that may be left out of JSON, as (class, name); the class of a TypedDict is `dict`.
-        needs_exact: why `usual` may not read what was written: ``names`` that are aliases of other fields, or ``init``.
-        obstacle: why no value can be stored, although the type can validate one; else None.
-        v1_class: a class of `pydantic.v1` that every value would have, so that none is valid; else None.
-        is_simple: whether a value that comes back equal is the same in every way.
-        is_simple_if_plain: the same for a value that was given as JSON's own values; parts without a type stay those.
-        has_classes: whether it has a model or a dataclass.
-        has_iterables: whether it has an `Iterable`, which only `lazy` validates as pydantic does.
-        has_optional_keys: whether it has a TypedDict that does not require all its keys.
-        has_own_json: whether a field's JSON is not simply that of its value.
-        has_serializers: whether a function writes a part.
-        has_user_serializers: whether one of those functions is neither pydantic's nor ours.
-        has_sets: whether it declares a set.
-        may_list_sets: whether it declares a sequence, for which a set may be given.
+        schema: pydantic's own core schema, not adapted.
+        json_schema: a cached function that returns the JSON Schema, which is shared and must not be changed.
+        usual: the validator for Python data and for most JSON. It accepts both aliases and field names.
+        serializer: writes JSON. Pass it ``fallback=to_data``.
+        excluded: the fields that may be left out of JSON, as (class, name). The class of a TypedDict is `dict`.
+        needs_exact: the reasons why `usual` may misread what was written: ``names`` if a key of one field is also a key
+            of another, and ``init`` if a constructor computes or skips fields. Empty if there are none.
+        obstacle: why no value can be stored, although the type can validate values; None if nothing prevents it.
+        v1_class: a `pydantic.v1` class that every value would contain, so that no value is valid; usually None.
+        is_simple: whether `==` is enough to show that a value came back the same.
+        is_simple_if_plain: the same, for a value that had only JSON's own classes before validation.
+        has_classes: whether the type contains a model or a dataclass.
+        has_iterables: whether it contains an `Iterable`, which only `lazy` validates as pydantic does.
+        has_optional_keys: whether it contains a TypedDict with optional keys.
+        has_own_json: whether a record's JSON is not simply that of its fields' values, as with a `Json[...]` field.
+        has_serializers: whether a serializer function writes some part.
+        has_user_serializers: whether any such function comes from neither pydantic nor this library.
+        has_sets: whether the type contains a set.
+        may_list_sets: whether it contains a sequence, which validation may fill from a set.
 
     Raises:
-        UnsupportedTypeError: its values cannot be stored.
+        UnsupportedTypeError: values of the type cannot be stored.
     """
 
     def __init__(self, annotation: Any) -> None:
@@ -146,6 +157,7 @@ class CompiledType:
         self._check(self.schema, _Position(), seen=set())
         adapted = self._adapted(self.schema, "usual", None)
         self.has_classes, self._tagged = bool(self._classes), cache(self._compile_tagged)
+        # If nothing needed adapting, reuse what pydantic has already compiled.
         if adapted is self.schema and adapter is not None:
             self.usual: Any = adapter.validator
             self.serializer: SchemaSerializer = adapter.serializer
@@ -155,52 +167,74 @@ class CompiledType:
 
     @cached_property
     def exact(self) -> SchemaValidator:
-        """Reads JSON that we wrote: each field by the key that it wrote, and as it was before `__init__`."""
+        """The validator for JSON that `usual` would misread.
+
+        It reads each field by the key that it was written with, and keeps the stored values of fields that `__init__`
+        or `__post_init__` would compute again.
+        """
         return cast(SchemaValidator, self._compile(SchemaValidator, self._adapted(self.schema, "exact", None)))
 
     @cached_property
     def exact_serializer(self) -> SchemaSerializer:
-        """Also writes the fields of dataclasses that pydantic ignores, for `exact`."""
+        """The serializer that goes with `exact`. It also writes the dataclass fields that pydantic ignores."""
         return cast(SchemaSerializer, self._compile(SchemaSerializer, self._adapted(self.schema, "exact", None)))
 
     @cached_property
     def lazy(self) -> SchemaValidator:
-        """Validates Python data that has iterators. It reads them within `allowance`, and only for a collection."""
+        """The validator for Python data that contains iterators.
+
+        It reads an iterator only where the type asks for a collection, and within the budget that the caller has put in
+        the context variable `allowance`.
+        """
         return cast(SchemaValidator, self._compile(SchemaValidator, self._adapted(self.schema, "lazy", None)))
 
     @cached_property
     def members(self) -> Members:
-        """Its models and dataclasses."""
+        """The index of the type's models and dataclasses."""
         return Members(self.schema)
 
     @cached_property
     def secrets(self) -> dict[str, Any] | None:
-        """Its JSON Schema, if that may declare a secret."""
+        """The type's JSON Schema if it may declare a secret; otherwise None.
+
+        If no JSON Schema can be generated, a type that may have a secret counts as secret as a whole.
+        """
         try:
-            schema = self.json_schema(with_names=True)
-        except Exception:  # noqa: BLE001 - it runs the type's own hooks, and a value needs no schema to be stored
+            schema = self.json_schema(with_extensions=True)
+        # Generating the schema runs the type's own hooks, and a value can be stored without a schema.
+        except Exception:  # noqa: BLE001
             return dict(ALL_SECRET) if _SECRET.search(repr(self.schema)) else None
         return schema if _SECRET.search(repr(schema)) else None
 
-    def read(self, data: str | bytes, written: Provenance, *, is_exact: bool) -> tuple[Any, bool]:
-        """Read JSON, each member of a union as the class that was written. Also returns whether that took tags."""
-        guessed = None
+    def read(self, data: str | bytes, provenance: Provenance, *, is_exact: bool) -> tuple[Any, bool]:
+        """Read JSON so that each union gets the class that was written, according to the provenance.
+
+        pydantic's own choice is tried first. If its classes differ from the provenance, each JSON object is tagged with
+        the name of its class, and read by a validator that obeys the tags.
+
+        Return the value, and whether the tags were needed to get it. `is_exact` selects `exact` instead of `usual`.
+        """
+        untagged_layout = None
         with suppress(ValidationError):
             value = (self.exact if is_exact else self.usual).validate_json(data)
-            if (guessed := layout_of(value)) == written.layout:
+            if (untagged_layout := layout_of(value)) == provenance.layout:
                 return value, False
         tree = from_json(data)
-        self.members.tag(tree, written)
-        if TAG.encode() not in (tagged := to_json(tree)) and guessed is not None:
+        self.members.tag(tree, provenance)
+        # If no object could be tagged, for example because the classes were renamed, pydantic's choice stands.
+        if TAG.encode() not in (tagged_json := to_json(tree)) and untagged_layout is not None:
             return value, False
-        named = self._tagged("exact" if is_exact else "usual").validate_json(tagged)
-        return (value, False) if layout_of(named) == guessed else (named, True)
+        tagged_value = self._tagged("exact" if is_exact else "usual").validate_json(tagged_json)
+        return (value, False) if layout_of(tagged_value) == untagged_layout else (tagged_value, True)
 
-    def is_rearranged(self, value: Any, data: bytes, written: Provenance) -> bool:
-        """Whether a serializer has moved the records of a value, as by sorting them, so that its layout is wrong."""
-        if repr(ORDER) not in repr(written.layout):
-            return False  # each column has one class, so no order matters
-        self.members.tag(tree := from_json(data), written)
+    def is_rearranged(self, value: Any, data: bytes, provenance: Provenance) -> bool:
+        """Return whether a serializer has moved a value's records, as by sorting, so that the provenance is wrong.
+
+        The JSON is read with the classes that the provenance assigns by position, and compared with the value.
+        """
+        if repr(ORDER) not in repr(provenance.layout):
+            return False  # No place in the value mixes classes, so the order does not matter.
+        self.members.tag(tree := from_json(data), provenance)
         with suppress(ValueError, TypeError):
             return bool(self._tagged("usual").validate_json(to_json(tree)) != value)
         return True
@@ -208,102 +242,124 @@ class CompiledType:
     def _compile_tagged(self, purpose: Purpose) -> Any:
         return self._compile(SchemaValidator, with_tags(self._adapted(self.schema, purpose, None)))
 
-    def _compile(self, kind: Any, schema: Node) -> Any:
-        # pydantic takes the compiled forms of a complete class and ignores its part of the schema.
+    def _compile(self, compiler: Any, schema: Node) -> Any:
+        """Compile an adapted schema with `compiler`, which is `SchemaValidator` or `SchemaSerializer`."""
+        # For a class that is marked complete, pydantic reuses the class's own validator or serializer, and would ignore
+        # our changes to its schema. So the mark is removed while compiling.
         with compiling:
-            complete = [cls for cls in self._classes if vars(cls).get("__pydantic_complete__")]
+            complete_classes = [cls for cls in self._classes if vars(cls).get("__pydantic_complete__")]
             try:
-                for cls in complete:
+                for cls in complete_classes:
                     type.__setattr__(cls, "__pydantic_complete__", False)
-                return kind(schema, self._config)
+                return compiler(schema, self._config)
             finally:
-                for cls in complete:
+                for cls in complete_classes:
                     type.__setattr__(cls, "__pydantic_complete__", True)
 
     # ------------------------------------------------------------ what cannot be stored
 
-    def _check(self, node: Node, position: _Position, seen: set[tuple[str, _Position]]) -> None:
-        """Find the `obstacle` in a schema. `seen` has the references that were followed already."""
+    def _check(self, node: Node, context: _Position, seen: set[tuple[str, _Position]]) -> None:
+        """Look for parts of a schema that cannot be stored, and set `obstacle`, `v1_class` and `has_optional_keys`.
+
+        `seen` holds the references that were already followed, so that recursive types end.
+        """
         kind = node.get("type")
-        writer = _writer_of(node)
+        serializer = _writer_of(node)
         self.has_optional_keys |= node.get("required") is False
-        if kind == "definition-ref" and (node["schema_ref"], position) not in seen:
-            seen.add((node["schema_ref"], position))
-            self._check(self._definition(node["schema_ref"]), position, seen)
-        elif getattr(writer, "__name__", "").startswith("_serialize_secret"):
-            if position.is_always:
+        if kind == "definition-ref" and (node["schema_ref"], context) not in seen:
+            seen.add((node["schema_ref"], context))
+            self._check(self._definition(node["schema_ref"]), context, seen)
+        elif getattr(serializer, "__name__", "").startswith("_serialize_secret"):
+            if context.is_always:
                 self.obstacle = "it has a secret, and secrets are not stored"
         elif kind in ("callable", "is-subclass"):
-            if position.is_always and writer is None:
+            if context.is_always and serializer is None:
                 self.obstacle = "a function or class has no JSON form"
         elif kind == "is-instance":
-            self._check_class(node, position)
-        elif position.is_always and (v1_class := v1_class_of(node)):
+            self._check_class(node, context)
+        elif context.is_always and (v1_class := v1_class_of(node)):
             self.v1_class = v1_class
         else:
-            inside = position.inside(node)
+            inner_context = context.inside(node)
             for inner in nodes_in([node.get(key) for key in _CHECKED]):
-                self._check(inner, inside, seen)
+                self._check(inner, inner_context, seen)
 
     def _definition(self, ref: str) -> Node:
         return next(node for node in self.schema["definitions"] if node.get("ref") == ref)
 
-    def _check_class(self, node: Node, position: _Position) -> None:
-        """Reject a class that has no JSON form. Where arbitrary types are allowed, an optional field may have one."""
+    def _check_class(self, node: Node, context: _Position) -> None:
+        """Check a class that pydantic can only test with `isinstance`.
+
+        A class without a JSON form is rejected. Where arbitrary types are allowed, it is tolerated instead, and becomes
+        the `obstacle` only if every value would contain it.
+        """
         cls = node["cls"]
         if hasattr(cls, "__attrs_attrs__"):
-            fields = _check_attrs(cls)
-            self.has_user_serializers |= fields is not None and fields.has_user_serializers
+            compiled_fields = _check_attrs(cls)
+            self.has_user_serializers |= compiled_fields is not None and compiled_fields.has_user_serializers
             return
         if _converter(cls) is not None or _writer_of(node) is not None:
             return
         obstacle = f"{getattr(cls, '__name__', cls)} has no JSON form"
-        if not position.is_lenient:
+        if not context.is_lenient:
             raise UnsupportedTypeError(obstacle)
-        if position.is_always:
+        if context.is_always:
             self.obstacle = obstacle
 
     # ------------------------------------------------------------------------- adapting
 
     def _adapted(self, part: Any, purpose: Purpose, owner: Node | None) -> Any:
-        """A node or a collection of nodes, adapted; the same object if nothing in it needs that."""
+        """Return an adapted copy of a node or a collection of nodes, or the same object if nothing needs to change.
+
+        Inner nodes are adapted first. `owner` is the nearest enclosing record, whose configuration applies to its
+        fields.
+        """
         if isinstance(part, list | tuple):
-            made = [self._adapted(one, purpose, owner) for one in part]
-            return part if all(new is old for new, old in zip(made, part, strict=True)) else type(part)(made)
+            adapted_items = [self._adapted(item, purpose, owner) for item in part]
+            return (
+                part
+                if all(new is old for new, old in zip(adapted_items, part, strict=True))
+                else type(part)(adapted_items)
+            )
         if not isinstance(part, dict):
             return part
         if part.get("type") in _RECORDS:
             owner = part
             self._classes |= {part["cls"]} if part["type"] != "typed-dict" else set()
         keys = [key for key in INNER if key in part] if is_node(part) else part
-        inner = {key: new for key in keys if (new := self._adapted(part[key], purpose, owner)) is not part[key]}
-        node = {**part, **inner} if inner else part
+        changed_by_key = {
+            key: new for key in keys if (new := self._adapted(part[key], purpose, owner)) is not part[key]
+        }
+        node = {**part, **changed_by_key} if changed_by_key else part
         if not is_node(part):
             return node
         return self._node(_rejecting_v1(node), purpose, owner or {})
 
     def _node(self, node: Node, purpose: Purpose, owner: Node) -> Node:
+        """Adapt one node whose inner nodes are already adapted, and update the flags that describe the type."""
         kind = node.get("type")
-        is_open = kind in ("list", "dict") and not node.keys() & {"items_schema", "values_schema"}
-        self.is_simple &= kind in _SIMPLE and not is_open and "extras_schema" not in node
+        has_untyped_items = kind in ("list", "dict") and not node.keys() & {"items_schema", "values_schema"}
+        self.is_simple &= kind in _SIMPLE and not has_untyped_items and "extras_schema" not in node
         self.is_simple_if_plain &= kind in _SIMPLE_IF_PLAIN and "extras_schema" not in node
         self.has_sets |= kind in ("set", "frozenset")
         self.may_list_sets |= kind in ("list", "tuple", "deque", "generator")
         self.has_serializers |= "function" in node.get("serialization", ())
         self.has_user_serializers |= _is_from_user(_writer_of(node))
         if kind == "is-instance" and (convert := _converter(node["cls"])) is not None:
-            kept: Node = {key: node[key] for key in ("ref", "serialization") if key in node}
-            return {**core_schema.no_info_plain_validator_function(convert), **kept}
+            inherited: Node = {key: node[key] for key in ("ref", "serialization") if key in node}
+            return {**core_schema.no_info_plain_validator_function(convert), **inherited}
+        # pydantic reads a Json[...] field from a string but writes the parsed value, so write a string instead.
         if kind == "json" and "serialization" not in node:
             self.has_own_json = True
-            writer = core_schema.wrap_serializer_function_ser_schema(as_text, schema=node.get("schema"))
-            return {**node, "serialization": writer}
+            serializer = core_schema.wrap_serializer_function_ser_schema(as_text, schema=node.get("schema"))
+            return {**node, "serialization": serializer}
+        # An Iterable is stored as a list.
         if kind == "generator":
-            items, self.has_iterables = {**node, "type": "list"}, True
+            list_node, self.has_iterables = {**node, "type": "list"}, True
             return (
-                wrapped(items, partial(core_schema.no_info_wrap_validator_function, iterable))
+                wrapped(list_node, partial(core_schema.no_info_wrap_validator_function, iterable))
                 if purpose == "lazy"
-                else items
+                else list_node
             )
         if kind in _COLLECTIONS and purpose == "lazy" and not node.get("strict"):
             return wrapped(node, partial(core_schema.no_info_before_validator_function, drained))
@@ -314,24 +370,26 @@ class CompiledType:
         return node
 
     def _fields(self, node: Node, purpose: Purpose, owner: Node) -> Node:
-        """The fields of a record, each read by every key that it may have."""
+        """Adapt the fields of a record, so that each is read by any key that it may have been written with."""
         config = owner.get("config", {})
-        given = node["fields"]
-        fields = given if isinstance(given, dict) else {field["name"]: field for field in given}
+        declared = node["fields"]
+        # A dataclass has a list of fields; other records have a dict.
+        fields = declared if isinstance(declared, dict) else {field["name"]: field for field in declared}
         cls = dict if node["type"] == "typed-dict" else owner.get("cls", dict)
-        made = {name: self._field(cls, name, field, purpose) for name, field in fields.items()}
+        adapted = {name: self._field(cls, name, field, purpose) for name, field in fields.items()}
         for name, paths in self._aliases(fields, config, purpose).items():
-            made[name] = {**made[name], "validation_alias": paths}
-        if any(made[name] is not field for name, field in fields.items()):
-            node = {**node, "fields": made if isinstance(given, dict) else list(made.values())}
+            adapted[name] = {**adapted[name], "validation_alias": paths}
+        if any(adapted[name] is not field for name, field in fields.items()):
+            node = {**node, "fields": adapted if isinstance(declared, dict) else list(adapted.values())}
         extra = node.get("extra_behavior") or config.get("extra_fields_behavior")
-        if node.get("computed_fields") and extra in ("forbid", "allow"):  # they would be rejected, or become extras
+        # Do not write computed fields if reading would reject them, or keep them as extra fields.
+        if node.get("computed_fields") and extra in ("forbid", "allow"):
             self.has_own_json = True
             node = {**node, "computed_fields": []}
         return node
 
     def _field(self, cls: type, name: str, field: Node, purpose: Purpose) -> Node:
-        """Note whether pydantic skips a field when it writes or reads. `exact` reads it all the same."""
+        """Record whether pydantic skips a field when writing or reading. For `exact`, make ``init=False`` readable."""
         if field.get("serialization_exclude") or field.get("serialization_exclude_if"):
             self.excluded.add((cls, name))
         if field.get("init") is False:
@@ -341,25 +399,31 @@ class CompiledType:
         return field
 
     def _aliases(self, fields: dict[str, Node], config: Node, purpose: Purpose) -> dict[str, list[list[Any]]]:
-        """The paths that read each field with several: its preferred ones, then those that no other field prefers."""
+        """Return the JSON paths to read each field from, for the fields that have more than one.
+
+        A field's preferred paths for this purpose come first. Its other paths follow, except those that another field
+        prefers: if field ``a`` has the alias ``b`` and field ``b`` has the alias ``a``, neither may fall back on its
+        name. Such a clash is recorded in `needs_exact`.
+        """
         paths_by_name = {name: paths_for(name, field, config) for name, field in fields.items()}
         preferred = "exact" if purpose == "exact" else "usual"
         aliases = {}
         for name, paths in paths_by_name.items():
             if len(paths["all"]) == 1:
                 continue
-            taken = {path[0] for other in fields.keys() - {name} for path in paths_by_name[other][preferred]}
-            further = [path for path in paths["all"] if path not in paths[preferred]]
-            free = [path for path in further if path[0] not in taken]
-            if free != further:
+            taken_keys = {path[0] for other in fields.keys() - {name} for path in paths_by_name[other][preferred]}
+            fallbacks = [path for path in paths["all"] if path not in paths[preferred]]
+            usable_fallbacks = [path for path in fallbacks if path[0] not in taken_keys]
+            if usable_fallbacks != fallbacks:
                 self.needs_exact.add("names")
-            aliases[name] = paths[preferred] + free
+            aliases[name] = paths[preferred] + usable_fallbacks
         return aliases
 
     def _record(self, node: Node, purpose: Purpose) -> Node:
         config = node.get("config", {})
         self.is_simple &= "allow" not in (node.get("extra_behavior"), config.get("extra_fields_behavior"))
         self.has_own_json |= config.get("ser_json_bytes", "utf8") != "utf8"
+        # `_aliases` has listed the keys of each field as its aliases, so pydantic must read by those alone.
         if config.get("validate_by_alias") is False or (purpose == "exact" and config.get("validate_by_name")):
             node = {**node, "config": {**config, "validate_by_alias": True, "validate_by_name": False}}
         if node.get("custom_init") and not node.get("root_model"):
@@ -376,58 +440,68 @@ class CompiledType:
 
 
 def compiled_type(annotation: Any) -> CompiledType:
-    """The compiled forms of a type, made once: a replay names each type again."""
+    """Return the compiled form of a type. It is cached, because every replay asks for the same types again."""
     try:
-        return _cached(annotation, repr(annotation))  # equal unions and literals can differ in their order
-    except TypeError:  # it has no hash
+        # The repr is part of the key, because unions and literals compare equal even if their order differs.
+        return _cached(annotation, repr(annotation))
+    except TypeError:  # The annotation is not hashable.
         return CompiledType(annotation)
 
 
 @lru_cache(maxsize=1_024, typed=True)
-def _cached(annotation: Any, text: str) -> CompiledType:
+def _cached(annotation: Any, annotation_repr: str) -> CompiledType:
     return CompiledType(annotation)
 
 
 def _rejecting_v1(node: Node) -> Node:
-    """Return a node; for a class of `pydantic.v1`, one that rejects each value and says what to do."""
+    """Replace the node of a `pydantic.v1` class by one that rejects every value with advice. Return others as is."""
     if (cls := v1_class_of(node)) is None:
         return node
     return {**node, "steps": [core_schema.no_info_plain_validator_function(partial(reject_v1_value, cls))]}
 
 
 def _writer_of(node: Node) -> Any:
-    """The function that serializes a node, if it has one."""
+    """Return a node's custom serializer function; None if it has none."""
     return node.get("serialization", {}).get("function")
 
 
-def _is_from_user(writer: Any) -> bool:
-    if writer is None:
+def _is_from_user(serializer: Any) -> bool:
+    """Return whether a serializer function comes from neither pydantic nor this library."""
+    if serializer is None:
         return False
-    library = str(getattr(code_of(writer), "__module__", "")).partition(".")[0]
+    library = str(getattr(code_of(serializer), "__module__", "")).partition(".")[0]
     return library not in ("pydantic", "osprotocol")
 
 
 def _ignored_fields(node: Node) -> list[str]:
-    """Those of a dataclass that pydantic neither writes nor reads: they have ``init=False`` and no default."""
+    """Return the dataclass fields that pydantic neither writes nor reads: those with ``init=False`` and no default."""
     args = node["schema"]
-    known = {field["name"] for field in args["fields"]} if args["type"] == "dataclass-args" else None
-    return [] if known is None else [field.name for field in dataclasses.fields(node["cls"]) if field.name not in known]
+    schema_fields = {field["name"] for field in args["fields"]} if args["type"] == "dataclass-args" else None
+    return (
+        []
+        if schema_fields is None
+        else [field.name for field in dataclasses.fields(node["cls"]) if field.name not in schema_fields]
+    )
 
 
 def _keeping_fields(node: Node) -> Node:
-    """A dataclass with all its fields, which stay as they were stored although its `__post_init__` runs."""
-    cls, args, read = node["cls"], node["schema"], threading.local()
+    """Return a dataclass node that stores all fields, and keeps their stored values although `__post_init__` runs.
+
+    One validator saves the fields before the instance is created, and another sets them again afterwards. They share a
+    thread-local, because several threads may use the compiled validator at once.
+    """
+    cls, args, saved = node["cls"], node["schema"], threading.local()
     added = [field for name in _ignored_fields(node) if (field := _added_field(cls, name)) is not None]
     if added:
         args = {**args, "fields": [*args["fields"], *added]}
         node = {**node, "fields": [*dict.fromkeys((*node["fields"], *(field["name"] for field in added)))]}
 
     def remember(arguments: Any) -> Any:
-        read.fields = {name: part for name, part in arguments[0].items() if part is not dataclasses.MISSING}
-        return dict(read.fields), *arguments[1:]
+        saved.fields = {name: part for name, part in arguments[0].items() if part is not dataclasses.MISSING}
+        return dict(saved.fields), *arguments[1:]
 
     def put_back(record: Any) -> Any:
-        for name, part in vars(read).pop("fields", {}).items():
+        for name, part in vars(saved).pop("fields", {}).items():
             set_field(record, name, part)
         return record
 
@@ -436,7 +510,11 @@ def _keeping_fields(node: Node) -> Node:
 
 
 def _added_field(cls: type, name: str) -> Any:
-    """The schema of a field that pydantic ignores; None if its type cannot be stored, so that it stays derived."""
+    """Return a schema for a dataclass field that pydantic ignores.
+
+    Return None if the field's type cannot be stored; `__post_init__` then computes the field as usual. A field that is
+    absent from the JSON is read as `dataclasses.MISSING`, which `_keeping_fields` drops.
+    """
     try:
         compiled = CompiledType(
             get_type_hints(cls, localns={**names_in_fields(cls), cls.__name__: cls}, include_extras=True)[name]
@@ -457,10 +535,11 @@ def _added_field(cls: type, name: str) -> Any:
 
 
 def _converter(cls: Any) -> Callable[[Any], Any] | None:
-    """What makes an instance of a class that pydantic does not know from its JSON data; None if nothing does."""
+    """Return the function that builds an instance of a class unknown to pydantic from JSON data; None if none does."""
     if not isinstance(cls, type):
         return None
-    if (real := unfrozen(cls)) in (unfrozen(date), unfrozen(datetime)):  # pydantic knows the real or the frozen one
+    # With freezegun there are two classes, the real and the frozen one, and pydantic knows only one of them.
+    if (real := unfrozen(cls)) in (unfrozen(date), unfrozen(datetime)):
         return SchemaValidator({"type": real.__name__}).validate_python
     if arrays.name_of(cls) is not None:
         return partial(_array, cls)
@@ -470,41 +549,48 @@ def _converter(cls: Any) -> Callable[[Any], Any] | None:
 
 
 def _array(cls: type, value: Any) -> Any:
-    made = arrays.from_text(value) if isinstance(value, str) else value
-    if not isinstance(made, cls):
-        raise ValueError(f"must be a {arrays.name_of(cls)}, not a {type(made).__name__}")
-    return made
+    """Return an array or frame of a class, decoding it first if it is given as a data URL."""
+    array = arrays.from_text(value) if isinstance(value, str) else value
+    if not isinstance(array, cls):
+        raise ValueError(f"must be a {arrays.name_of(cls)}, not a {type(array).__name__}")
+    return array
 
 
 def _record(cls: Any, value: Any) -> Any:
-    """A namespace or an instance of an attrs class. Converters do not run again on what they have converted."""
+    """Build a `SimpleNamespace` or an instance of an attrs class from a dict. An instance is returned unchanged.
+
+    The attrs constructor is bypassed, so that converters do not run again on values that they have already converted.
+    Defaults, validators and `__attrs_post_init__` still apply.
+    """
     if isinstance(value, cls):
         return value
     if not isinstance(value, dict):
         raise ValueError(f"must be a {cls.__name__}")
     if cls is SimpleNamespace:
         return SimpleNamespace(**value)
-    fields, made = _compiled_attrs(cls).usual.validate_json(to_json(value, fallback=to_data)), object.__new__(cls)
+    fields, instance = _compiled_attrs(cls).usual.validate_json(to_json(value, fallback=to_data)), object.__new__(cls)
     attrs = sys.modules["attr"]
     for field in cls.__attrs_attrs__:
         part = fields.get(field.name, field.default)
         if isinstance(part, attrs.Factory):
-            part = part.factory(made) if part.takes_self else part.factory()
+            part = part.factory(instance) if part.takes_self else part.factory()
         if part is not attrs.NOTHING:
-            set_field(made, field.name, part)
-    attrs.validate(made)
-    if hasattr(made, "__attrs_post_init__"):
-        made.__attrs_post_init__()
+            set_field(instance, field.name, part)
+    attrs.validate(instance)
+    if hasattr(instance, "__attrs_post_init__"):
+        instance.__attrs_post_init__()
+        # The stored values win over what the hook has computed.
         for name, part in fields.items():
-            set_field(made, name, part)
-    return made
+            set_field(instance, name, part)
+    return instance
 
 
 _checking: set[type] = set()
+"""The attrs classes whose fields are being compiled, to end recursion. The lock `compiling` guards it."""
 
 
 def _check_attrs(cls: type) -> CompiledType | None:
-    """Compile the fields of an attrs class; None while they are being compiled, because it contains itself."""
+    """Compile the fields of an attrs class. Return None if that is under way, because the class contains itself."""
     with compiling:
         if cls in _checking:
             return None
@@ -517,25 +603,26 @@ def _check_attrs(cls: type) -> CompiledType | None:
 
 @lru_cache(maxsize=256)
 def _compiled_attrs(cls: Any) -> CompiledType:
-    """Those of the fields of an attrs class, as a dict."""
+    """Return the compiled form of a TypedDict that has the fields of an attrs class."""
     try:
         hints = get_type_hints(cls, localns={**names_in_fields(cls), cls.__name__: cls}, include_extras=True)
     except NameError as error:
         raise UnsupportedTypeError(f"the name {error.name!r} in {cls.__name__} is not defined") from None
-    nothing, kinds = sys.modules["attr"].NOTHING, {}
+    nothing, type_by_name = sys.modules["attr"].NOTHING, {}
     for field in cls.__attrs_attrs__:
-        kind = with_any_bytes(hints.get(field.name, field.type or Any))
-        kinds[field.name] = kind if field.init and field.default is nothing else NotRequired[kind]
-    return CompiledType(cast(Any, TypedDict)(cls.__name__, kinds))
+        field_type = with_any_bytes(hints.get(field.name, field.type or Any))
+        type_by_name[field.name] = field_type if field.init and field.default is nothing else NotRequired[field_type]
+    return CompiledType(cast(Any, TypedDict)(cls.__name__, type_by_name))
 
 
-def to_data(value: Any, unknown: list[type] | None = None) -> Any:
-    """JSON data of a value that pydantic does not know.
+def to_data(value: Any, unknown_classes: list[type] | None = None) -> Any:
+    """Return the JSON data for a value that pydantic cannot write. Serializers take this as their ``fallback``.
 
-    A class that we do not know either is added to `unknown`, because pydantic passes on only the text of an error.
+    A class that is not known here either is appended to `unknown_classes`. The caller needs that to learn the cause,
+    because pydantic passes on only the text of an error.
 
     Raises:
-        ValueError: it has none.
+        ValueError: the value has no JSON form.
     """
     cls: Any = type(value)
     if scalars.name_of(cls) is not None:
@@ -544,7 +631,7 @@ def to_data(value: Any, unknown: list[type] | None = None) -> Any:
         return arrays.to_text(value)
     if hasattr(cls, "__attrs_attrs__"):
         return _compiled_attrs(cls).serializer.to_python(
-            fields_of(value), mode="json", fallback=partial(to_data, unknown=unknown), warnings=False
+            fields_of(value), mode="json", fallback=partial(to_data, unknown_classes=unknown_classes), warnings=False
         )
     if isinstance(value, Document):
         return value.to_json()
@@ -554,6 +641,6 @@ def to_data(value: Any, unknown: list[type] | None = None) -> Any:
         return list(value)
     if is_v1_model(cls):
         raise ValueError(v1_problem(cls))
-    if unknown is not None:
-        unknown.append(cls)
+    if unknown_classes is not None:
+        unknown_classes.append(cls)
     raise ValueError(f"a {cls.__name__} value has no JSON form")

@@ -1,4 +1,9 @@
-"""pydantic's core schemas: how one is made, its parts, and the validator functions that adapt it."""
+"""Builds and inspects pydantic core schemas, and provides the functions that `CompiledType` inserts into them.
+
+A *core schema* is pydantic's internal description of a type, from which it compiles validators and serializers. It is a
+tree of dicts, called *nodes* here, such as ``{"type": "list", "items_schema": {"type": "int"}}``. A node may have a
+``ref``, by which other nodes refer to it. A *path* says where a field is in a JSON object: ``["user", "name"]``.
+"""
 
 from __future__ import annotations
 
@@ -20,26 +25,33 @@ from osprotocol._values.serialization.binary import with_any_bytes
 from osprotocol.errors import LimitExceededError
 
 Node: TypeAlias = dict[str, Any]
-"""A part of a core schema."""
+"""One dict in a core schema."""
 
 allowance: ContextVar[Allowance] = ContextVar("osprotocol_allowance")
-"""For the value that `CompiledType.lazy` is validating."""
+"""The budget for the iterators in the value that `CompiledType.lazy` is validating."""
 
 INNER: Final = (
     *("schema", "items_schema", "keys_schema", "values_schema", "extras_schema", "arguments_schema", "return_schema"),
     *("lax_schema", "strict_schema", "json_schema", "python_schema", "steps", "definitions", "choices", "fields"),
     "serialization",
 )
+"""The keys under which a node holds other nodes."""
 compiling = threading.RLock()
-"""Held while a switch of pydantic is turned."""
+"""The lock to hold while pydantic's global state, or that of a user's class, is temporarily patched."""
 
 
 class UnsupportedTypeError(Exception):
-    """Values of a type cannot be stored. The text says which part of it is the reason."""
+    """Values of a type cannot be stored. The message says which part of the type is the reason."""
 
 
 def schema_of(annotation: Any) -> tuple[Node, TypeAdapter[Any] | None]:
-    """The core schema of a type, and pydantic's own adapter if it can make one."""
+    """Return the core schema of a type, and pydantic's own `TypeAdapter` for it.
+
+    If pydantic rejects the type, it is tried again with arbitrary classes allowed, and the adapter is None.
+
+    Raises:
+        UnsupportedTypeError: the type uses an undefined name, or pydantic has no schema for it.
+    """
     try:
         try:
             adapter = annotation if isinstance(annotation, TypeAdapter) else TypeAdapter(with_any_bytes(annotation))
@@ -47,12 +59,13 @@ def schema_of(annotation: Any) -> tuple[Node, TypeAdapter[Any] | None]:
                 adapter.rebuild(raise_errors=True, _types_namespace=names_in_fields(annotation))
             return cast(Node, adapter.core_schema), adapter
         except PydanticUserError:
-            # In a list, because a dataclass takes a configuration only from what holds it.
+            # TypeAdapter accepts no config for a dataclass itself, so wrap the type in a list, and unwrap its schema
+            # below.
             with _typing_typed_dicts():
-                listed: Any = list[with_any_bytes(annotation)]  # type: ignore[misc]
-                holder: TypeAdapter[Any] = TypeAdapter(listed, config=ConfigDict(arbitrary_types_allowed=True))
-                holder.rebuild(raise_errors=True, _types_namespace=names_in_fields(annotation))
-            schema = cast(Node, holder.core_schema)
+                list_type: Any = list[with_any_bytes(annotation)]  # type: ignore[misc]
+                list_adapter: TypeAdapter[Any] = TypeAdapter(list_type, config=ConfigDict(arbitrary_types_allowed=True))
+                list_adapter.rebuild(raise_errors=True, _types_namespace=names_in_fields(annotation))
+            schema = cast(Node, list_adapter.core_schema)
     except (PydanticUndefinedAnnotation, NameError) as error:
         raise UnsupportedTypeError(f"the name {error.name!r} in it is not defined; import it in the module") from None
     except (PydanticUserError, SchemaError, TypeError):
@@ -64,7 +77,10 @@ def schema_of(annotation: Any) -> tuple[Node, TypeAdapter[Any] | None]:
 
 @contextmanager
 def _typing_typed_dicts() -> Iterator[None]:
-    """On Python 3.11, pydantic rejects `typing.TypedDict`, because it cannot see the configuration of its bases."""
+    """Make pydantic accept `typing.TypedDict` within the block, by patching a private flag.
+
+    On Python 3.11, pydantic rejects that class because it cannot see the configuration of its bases.
+    """
     module: Any = sys.modules.get("pydantic._internal._generate_schema")
     with compiling:
         if getattr(module, "_SUPPORTS_TYPEDDICT", True):
@@ -78,12 +94,12 @@ def _typing_typed_dicts() -> Iterator[None]:
 
 
 def is_node(part: Any) -> bool:
-    """Whether a part of a core schema is a schema, a field or a parameter, and not a collection of them."""
+    """Return whether part of a core schema is a single schema, field or parameter, and not a collection of them."""
     return isinstance(part, dict) and isinstance(part.get("type", part.get("name")), str)
 
 
 def is_plain_json(node: Node) -> bool:
-    """Whether a schema reads JSON only as scalars, lists, and dicts with text keys."""
+    """Return whether a schema reads JSON only as scalars, lists, and dicts with string keys."""
     anything = {"type": "any"}
     match node["type"]:
         case "list":
@@ -100,68 +116,81 @@ def is_plain_json(node: Node) -> bool:
 
 
 def nodes_in(part: Any) -> Iterator[Node]:
-    """A node, or those in a collection."""
+    """Yield a node itself, or the outermost nodes in a nested collection. Yield nothing for any other value."""
     if is_node(part):
         yield part
     elif isinstance(part, dict | list | tuple):
-        for one in part.values() if isinstance(part, dict) else part:
-            yield from nodes_in(one)
+        for item in part.values() if isinstance(part, dict) else part:
+            yield from nodes_in(item)
 
 
 def paths_of(alias: Any) -> list[list[Any]]:
-    """The paths in JSON that a validation alias of a core schema stands for."""
+    """Return a validation alias as a list of paths. pydantic spells it as a key, a path, or a list of paths."""
     return [[alias]] if isinstance(alias, str) else alias if isinstance(alias[0], list) else [alias]
 
 
 def paths_for(name: str, field: Node, config: Node) -> dict[str, list[list[Any]]]:
-    """Paths in JSON of a field: those that pydantic reads (``usual``), the one that it writes (``exact``), and all."""
+    """Return the JSON paths of a field, in three lists.
+
+    ``usual`` has the paths that pydantic reads, ``exact`` has the one that it writes, and ``all`` has the field's name
+    and every alias, without duplicates. `config` is that of the record which has the field.
+    """
     aliases = paths_of(field.get("validation_alias", name))
     usual = [[name]] if config.get("validate_by_alias") is False else aliases
-    shown = [field.get("serialization_alias", name)]
-    every = [*usual, [name], shown, *aliases]
+    serialization_path = [field.get("serialization_alias", name)]
+    all_paths = [*usual, [name], serialization_path, *aliases]
     return {
         "usual": usual,
-        "exact": [shown if config.get("serialize_by_alias") else [name]],
-        "all": [path for at, path in enumerate(every) if path not in every[:at]],
+        "exact": [serialization_path if config.get("serialize_by_alias") else [name]],
+        "all": [path for index, path in enumerate(all_paths) if path not in all_paths[:index]],
     }
 
 
 def wrapped(node: Node, wrap: Callable[[Any], Any]) -> Node:
-    """A node inside a validator function, which takes over its reference."""
+    """Return `wrap(node)`, with the node's ``ref`` moved to the wrapper so that references also go through it."""
     outer: Node = wrap({key: part for key, part in node.items() if key != "ref"})
     return outer | {"ref": node["ref"]} if "ref" in node else outer
 
 
 def as_text(value: Any, write: Callable[[Any], Any]) -> str:
-    """A `Json[...]` field as the text that it is read from."""
+    """Serialize a `Json[...]` field as a JSON string, which is the form that its validator reads."""
     return to_json(write(value)).decode()
 
 
 def drained(value: Any) -> Any:
-    """The items of a lazy value that is given for a collection; any other value as it is."""
+    """Read a lazy iterable into a list, within the `allowance`. Return any other value unchanged.
+
+    This is a validator that runs before that of a collection. pydantic keeps only the text of a validator's error, so
+    an iterator's exception is also saved in the budget's `error`, for `Codec.drain` to raise.
+    """
     try:
         return allowance.get().drain(value) if is_lazy(type(value)) else value
     except LimitExceededError:
         raise
-    except Exception as error:  # noqa: BLE001 - a generator of the user's may raise anything
+    # The user's generator may raise anything.
+    except Exception as error:  # noqa: BLE001
         allowance.get().error = error
         raise ValueError(f"reading it raised {type(error).__name__}: {error}") from None
 
 
 def iterable(value: Any, validate: Callable[[Any], list[Any]]) -> list[Any]:
-    """The items of what is given for an `Iterable`."""
+    """Validate the value of an `Iterable` as a list. An iterator's items become `Drained`, to come back as one."""
+    # Strings, bytes and dicts are iterable, but pydantic does not accept them as lists.
     items = validate(list(value) if isinstance(value, str | bytes | dict) else drained(value))
     return Drained(items) if kind_of(value) == "iterator" else items
 
 
 def initialized(model: Any) -> Any:
-    """A model with validated fields, on which its own `__init__` has run, as the rows of an ORM need."""
+    """Return a copy of a validated model on which its custom `__init__` has run, as the rows of an ORM require.
+
+    The validated fields are set again afterwards, so that the constructor cannot change them.
+    """
     fields, cls = fields_of(model), type(model)
     aliases = {name: field.alias for name, field in cls.model_fields.items() if field.alias}
     try:
-        made = cls(**{aliases.get(name, name): part for name, part in fields.items()})
+        instance = cls(**{aliases.get(name, name): part for name, part in fields.items()})
     except (TypeError, ValueError):
-        return model  # it takes other arguments; what it would have set is reported as lost
+        return model  # The constructor takes other arguments. Whatever it would have set is reported as lost.
     for name, part in fields.items():
-        set_field(made, name, part)
-    return made
+        set_field(instance, name, part)
+    return instance

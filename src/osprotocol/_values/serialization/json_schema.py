@@ -1,4 +1,11 @@
-"""JSON Schemas of the types that can be stored."""
+"""Generates the JSON Schema of a storable type from its pydantic core schema.
+
+Answers and inputs are checked against these schemas, and forms are built from them, in processes that may not have the
+user's classes. pydantic's generator is extended to cover the classes that only this library can store, such as arrays.
+On request, it also adds *extensions*: the ``x-`` keywords of `_values/schemas/reader.py`, which describe input that the
+type accepts beyond its standard schema. Journals store digests of schemas without extensions, so that form must not
+change.
+"""
 
 from __future__ import annotations
 
@@ -14,85 +21,105 @@ from osprotocol._values.schemas.reader import COMPUTED, CONVERTED, DECIMAL, OTHE
 from osprotocol._values.serialization.core_schemas import Node, paths_of
 
 _NUMPY_TYPES = {"bool": "boolean", "int": "integer", "uint": "integer", "float": "number", "str": "string"}
+"""The JSON type of each numpy scalar class, by its name without the width: ``int`` for ``int64``."""
 
 
-def json_schema(schema: Node, *, with_names: bool) -> dict[str, Any]:
-    """The JSON Schema of a core schema; `with_names` adds `OTHER_NAMES` and our other marks, which no digest covers."""
+def json_schema(schema: Node, *, with_extensions: bool) -> dict[str, Any]:
+    """Return the JSON Schema of a core schema. `with_extensions` adds our keywords, such as `OTHER_NAMES`."""
     try:
-        return _Generator(with_names, is_lenient=False).generate(cast(Any, schema))
+        return _Generator(with_extensions, is_lenient=False).generate(cast(Any, schema))
     except PydanticInvalidForJsonSchema:
-        # Not at once: pydantic leaves such a part out of a union, and journals have digests of that schema.
-        return _Generator(with_names, is_lenient=True).generate(cast(Any, schema))
+        # Be lenient only as a last resort. The strict generator drops such a part from a union instead of failing, and
+        # journals hold digests of that schema.
+        return _Generator(with_extensions, is_lenient=True).generate(cast(Any, schema))
 
 
 class _Generator(GenerateJsonSchema):
-    """Knows arrays and attrs classes. If it is lenient, a part that has no JSON Schema may be anything."""
+    """pydantic's generator, extended for arrays, numpy and pandas scalars, namespaces and attrs classes.
+
+    Args:
+        with_extensions: whether to add our own keywords.
+        is_lenient: whether a part that has no JSON Schema accepts any value, instead of raising an error.
+    """
 
     ignored_warning_kinds = GenerateJsonSchema.ignored_warning_kinds | {"non-serializable-default"}
 
-    def __init__(self, with_names: bool, *, is_lenient: bool) -> None:
+    def __init__(self, with_extensions: bool, *, is_lenient: bool) -> None:
         super().__init__()
-        self._with_names, self._is_lenient = with_names, is_lenient
+        self._with_names, self._is_lenient = with_extensions, is_lenient
 
     def handle_invalid_for_json_schema(self, schema: Any, error_info: str) -> JsonSchemaValue:
         return {} if self._is_lenient else super().handle_invalid_for_json_schema(schema, error_info)
 
     def is_instance_schema(self, schema: Any) -> JsonSchemaValue:
+        """Describe a class that pydantic can only test with `isinstance`, in the form in which it is stored."""
         cls = schema["cls"] if isinstance(schema["cls"], type) else object
         if (name := arrays.name_of(cls)) is not None:
             return {"type": "string", "format": "data-url", "description": f"A {name}, as a data URL."}
         if (name := scalars.name_of(cls)) is not None:
-            kind = _NUMPY_TYPES.get(cls.__name__.rstrip("_0123456789")) if name == "numpy" else "string"
-            return {} if kind is None else {"type": kind}
+            json_type = _NUMPY_TYPES.get(cls.__name__.rstrip("_0123456789")) if name == "numpy" else "string"
+            return {} if json_type is None else {"type": json_type}
         if cls is SimpleNamespace or hasattr(cls, "__attrs_attrs__"):
             return {"type": "object", "additionalProperties": True}
         return super().is_instance_schema(schema)
 
     def generate_inner(self, schema: Any) -> JsonSchemaValue:
-        made = super().generate_inner(schema)
-        return made | {CONVERTED: True} if self._with_names and self._converts(schema) else made
+        """Generate the schema of any node, with `CONVERTED` if it accepts input that the schema does not describe."""
+        generated = super().generate_inner(schema)
+        return generated | {CONVERTED: True} if self._with_names and self._converts(schema) else generated
 
     def _converts(self, node: Node) -> bool:
+        """Return whether a node may accept input that its JSON Schema would reject, as a ``before`` validator may.
+
+        A wrong True only makes checks against the schema less strict. A wrong False makes them reject valid input.
+        """
         kind = node.get("type")
         if kind in ("function-before", "function-wrap", "function-plain"):
             module = str(getattr(node["function"]["function"], "__module__", ""))
+            # The validators of pydantic's own types and of our documents match their schemas. Those from
+            # pydantic.functional_validators are the exception.
             is_described = module.startswith("pydantic.") or module == "osprotocol.documents"
             return not is_described or module == "pydantic.functional_validators"
         if kind == "str":
             config = self._config
+            # Whitespace is stripped before the length and the pattern are checked.
             strips = node.get("strip_whitespace", config.str_strip_whitespace)
             has_rules = bool(node.keys() & {"max_length", "pattern"} or config.str_max_length)
             return bool((strips and has_rules) or node.get("coerce_numbers_to_str", config.coerce_numbers_to_str))
         if kind == "enum":
+            # A custom _missing_ accepts further values, and a Flag accepts combinations of its members.
             return bool(node["cls"]._missing_.__module__ != "enum" or issubclass(node["cls"], Flag))
-        if kind == "is-instance":  # null is NaN or NaT
+        if kind == "is-instance":  # numpy and pandas scalars also read null, as NaN or NaT.
             return isinstance(node["cls"], type) and scalars.name_of(node["cls"]) is not None
         if kind in ("model-fields", "typed-dict", "dataclass-args"):
             fields = node["fields"].values() if isinstance(node["fields"], dict) else node["fields"]
-            return any(len(path) > 1 for one in fields for path in paths_of(one.get("validation_alias", "")))
+            # An AliasPath reads a field from a nested object, which the schema does not show.
+            return any(len(path) > 1 for field in fields for path in paths_of(field.get("validation_alias", "")))
         is_unvalidated = kind == "any" and "pydantic_js_annotation_functions" in node.get("metadata", {})
         return (
             is_unvalidated or kind in ("call", "named-tuple") or bool(node.get("custom_init") or node.get("on_error"))
         )
 
     def decimal_schema(self, schema: Any) -> JsonSchemaValue:
-        made = super().decimal_schema(schema)
+        """Add `DECIMAL`, with the limits on digits, because the schema otherwise looks like that of ``float | str``."""
+        generated = super().decimal_schema(schema)
         digits = {"maxDigits": schema.get("max_digits"), "decimalPlaces": schema.get("decimal_places")}
-        limits = {name: most for name, most in digits.items() if most is not None}
-        for variant in made.get("anyOf", ()) if self._with_names else ():
+        limits = {name: limit for name, limit in digits.items() if limit is not None}
+        for variant in generated.get("anyOf", ()) if self._with_names else ():
             if variant.get("type") == "number":
                 variant[DECIMAL] = limits
-        return made
+        return generated
 
     def union_schema(self, schema: Any) -> JsonSchemaValue:
-        """Beside another type, the text of a Decimal may be any text."""
-        made = super().union_schema(schema)
-        kinds = {(one[0] if isinstance(one, tuple) else one).get("type") for one in schema["choices"]}
-        for variant in made.get("anyOf", ()) if kinds - {"decimal", "int", "float", "bool", "none"} else ():
+        """Remove `DECIMAL` from a union with a non-numeric member, where a string need not be a number."""
+        generated = super().union_schema(schema)
+        kinds = {(choice[0] if isinstance(choice, tuple) else choice).get("type") for choice in schema["choices"]}
+        for variant in generated.get("anyOf", ()) if kinds - {"decimal", "int", "float", "bool", "none"} else ():
             variant.pop(DECIMAL, None)
-        return made
+        return generated
 
     def default_schema(self, schema: Any) -> JsonSchemaValue:
+        """Leave a default out of the schema if it is an array or a frame."""
         if arrays.name_of(type(schema.get("default"))) is not None:
             return self.generate_inner(schema["schema"])
         return super().default_schema(schema)
@@ -104,20 +131,22 @@ class _Generator(GenerateJsonSchema):
         return self._named(super().typed_dict_schema(schema), schema["fields"])
 
     def dataclass_args_schema(self, schema: Any) -> JsonSchemaValue:
-        fields = {one["name"]: one for one in schema["fields"]}
+        fields = {field["name"]: field for field in schema["fields"]}
         return self._named(super().dataclass_args_schema(schema), fields) | self._computed(schema)
 
     def _computed(self, node: Node) -> JsonSchemaValue:
+        """Return the extension `COMPUTED`, with the names and aliases of a record's computed fields, or nothing."""
         fields = node.get("computed_fields") or () if self._with_names else ()
-        names = {name for one in fields for name in (one["property_name"], one.get("alias")) if name}
+        names = {name for field in fields for name in (field["property_name"], field.get("alias")) if name}
         return {COMPUTED: sorted(names)} if names else {}
 
-    def _named(self, made: JsonSchemaValue, fields: dict[str, Node]) -> JsonSchemaValue:
-        properties, others = made.get("properties", {}), dict[str, str]()
+    def _named(self, generated: JsonSchemaValue, fields: dict[str, Node]) -> JsonSchemaValue:
+        """Add the extension `OTHER_NAMES`, which maps each other accepted key of a field to its key in the schema."""
+        properties, property_by_other_name = generated.get("properties", {}), dict[str, str]()
         for name, field in fields.items() if self._with_names else ():
             alias = field.get("validation_alias", name)
             aliases = [path[0] for path in paths_of(alias) if len(path) == 1]
             keys = [*aliases, name, field.get("serialization_alias", name)]
-            if (shown := next((key for key in keys if key in properties), None)) is not None:
-                others |= {key: shown for key in keys if key not in properties}
-        return made | {OTHER_NAMES: others} if others else made
+            if (property_name := next((key for key in keys if key in properties), None)) is not None:
+                property_by_other_name |= {key: property_name for key in keys if key not in properties}
+        return generated | {OTHER_NAMES: property_by_other_name} if property_by_other_name else generated

@@ -1,4 +1,8 @@
-"""Recognizes the models of `pydantic.v1`, which pydantic 2 can neither validate nor write. It never imports them."""
+"""Recognizes `pydantic.v1` models and dataclasses, so that users get an error that says what to do.
+
+pydantic 2 can neither validate nor write these classes, and its own errors do not name the cause. This module never
+imports `pydantic.v1`: if the user has such a class, that package is already loaded.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +12,7 @@ from typing import Any, Final, NoReturn
 from osprotocol._values.serialization.core_schemas import Node
 
 _VALIDATING_MODULES: Final = ("pydantic.v1.main", "pydantic.v1.dataclasses")
+"""The modules that define the validators of `pydantic.v1` models and dataclasses."""
 
 
 def is_v1_model(cls: type) -> bool:
@@ -24,14 +29,14 @@ def v1_class_of(node: Node) -> type | None:
     """
     if node.get("type") != "chain":
         return None
-    first = node["steps"][0]
-    validator = first["function"]["function"] if first["type"] == "function-plain" else None
+    first_step = node["steps"][0]
+    validator = first_step["function"]["function"] if first_step["type"] == "function-plain" else None
     is_old_validator = getattr(validator, "__module__", None) in _VALIDATING_MODULES
     return getattr(validator, "__self__", None) if is_old_validator else None
 
 
 def v1_problem(cls: type) -> str:
-    """Return what is wrong with such a class, and what to do."""
+    """Return the message that says why a `pydantic.v1` class cannot be stored, and what to do."""
     if not is_v1_model(cls):
         return f"{cls.__name__} is a pydantic.v1 dataclass, which cannot be stored; use pydantic.dataclasses.dataclass"
     return (
@@ -41,5 +46,5 @@ def v1_problem(cls: type) -> str:
 
 
 def reject_v1_value(cls: type, value: Any) -> NoReturn:
-    """Reject any value for such a class. It replaces the class's own validator, which would raise a `TypeError`."""
+    """Reject any value for a `pydantic.v1` class, in place of its own validator, which would raise a `TypeError`."""
     raise ValueError(v1_problem(cls))

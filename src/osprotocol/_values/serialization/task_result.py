@@ -1,4 +1,9 @@
-"""`TaskResult`: the codec of what a task returns, which often nobody wants."""
+"""The codec for the return value of a task.
+
+Tasks often run only for their effects, and return something that nobody reads. Failing such a task after its work is
+done, only because that value cannot be stored, would help nobody. An unwanted result that cannot be stored is therefore
+replaced by None and reported as a loss.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +16,13 @@ from osprotocol.errors import InvalidValueError, LimitExceededError
 
 
 class TaskResult(Codec[Any]):
-    """Drops a result that cannot be stored if the task has ``-> None``, or ``keep=0`` and no declared result."""
+    """A `Codec` that drops an unstorable result if nobody wants it, instead of raising an error.
+
+    A result is unwanted if the task is annotated ``-> None``, or if it has ``keep=0`` and no declared result type.
+
+    Args:
+        is_kept: False if the task has ``keep=0``.
+    """
 
     __slots__ = ("_is_wanted",)
 
@@ -29,7 +40,8 @@ class TaskResult(Codec[Any]):
         try:
             return super().dump(value, report)
         except (InvalidValueError, LimitExceededError) as error:
-            if isinstance(value, Coroutine | Generator):  # its work is still to be done
+            # Its work has not been done yet, so dropping it would hide a bug.
+            if isinstance(value, Coroutine | Generator):
                 raise
             if self._is_wanted:
                 raise _explained(error) from None
@@ -39,6 +51,7 @@ class TaskResult(Codec[Any]):
 
 
 def _explained(error: Exception) -> Exception:
+    """Add advice about ``-> None`` to the last problem of an `InvalidValueError`. Return other errors unchanged."""
     if not isinstance(error, InvalidValueError):
         return error
     *others, (path, problem) = error.problems

@@ -1,4 +1,8 @@
-"""Explains why pydantic could not write a value: which part is to blame, and what to do about it."""
+"""Explains why pydantic could not write a value as JSON.
+
+pydantic's error says neither where the offending part is nor what to do about it. After a write has failed,
+`unwritable` searches the value for that part, and builds an error with its path, such as ``$.items[2].client``.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +16,17 @@ from osprotocol._values.serialization.compiled_type import to_data
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
 WRITE_ERRORS: Final = (PydanticSerializationError, ValueError, TypeError, RecursionError)
+"""The exceptions that writing JSON with pydantic may raise."""
 OR_CODEC: Final = "or pass a StepCodec to @step(codec=...)"
+"""The advice that ends an error about a step's result."""
 
 
 class _Unwritable(NamedTuple):
-    """A part of a value that has no JSON form."""
+    """A part of a value that has no JSON form.
+
+    Attributes:
+        is_unknown_class: whether the cause is a class that cannot be stored at all, so that a `StepCodec` would help.
+    """
 
     path: str
     message: str
@@ -26,36 +36,39 @@ class _Unwritable(NamedTuple):
 def unwritable(
     what: str, value: Any, error: Exception, *, is_step_result: bool = False, met_unknown_class: bool = False
 ) -> Exception:
-    """The error for a value that pydantic could not write.
+    """Return the error to raise for a value that pydantic could not write.
 
     Args:
-        what: how the error names the value.
-        value: the value.
-        error: what pydantic raised.
-        is_step_result: whether a `StepCodec` could store it.
-        met_unknown_class: whether `to_data` rejected a class. That may come from a serializer, not from the value.
+        what: how the error names the value, for example "result of step 'load'".
+        value: the value that was being written.
+        error: the exception that pydantic raised.
+        is_step_result: whether to suggest a `StepCodec`, which only a step can have.
+        met_unknown_class: whether `to_data` rejected a class during the write. A serializer may have returned the
+            instance, in which case searching the value does not find it.
     """
+    # pydantic wraps errors from our own callbacks. If the cause is an exceeded limit, report it as such.
     cause: BaseException | None = error
     while cause is not None and not isinstance(cause, LimitExceededError):
         cause = cause.__cause__
     if cause is not None:
         return LimitExceededError(what, cause.size, cause.limit_name, cause.limit)
-    why = str(error).splitlines()[0].removeprefix("Error serializing to JSON: ").removeprefix("ValueError: ")
+    reason = str(error).splitlines()[0].removeprefix("Error serializing to JSON: ").removeprefix("ValueError: ")
     if problem := find_problem(value):
         return InvalidValueError(what, (problem,))
-    part = _find_unwritable(value, "$") or _Unwritable("$", f"has no JSON form: {why}", met_unknown_class)
+    part = _find_unwritable(value, "$") or _Unwritable("$", f"has no JSON form: {reason}", met_unknown_class)
     advice = f"; convert it, {OR_CODEC}" if is_step_result and part.is_unknown_class else ""
     return InvalidValueError(what, ((part.path, part.message + advice),))
 
 
 def _find_unwritable(value: Any, path: str) -> _Unwritable | None:
+    """Return the first part of a value that neither pydantic nor `to_data` can write; None if there is none."""
     if kind_of(value) in ("array", "object", "callable") or type(value) in (range, slice):
-        unknown: list[type] = []
+        unknown_classes: list[type] = []
         try:
-            to_data(value, unknown)
+            to_data(value, unknown_classes)
         except (ValueError, LimitExceededError) as error:
-            return _Unwritable(path, str(error), bool(unknown))
+            return _Unwritable(path, str(error), bool(unknown_classes))
     for key, part in parts_of(value):
-        if found := _find_unwritable(part, path_to(path, key)):
-            return found
+        if culprit := _find_unwritable(part, path_to(path, key)):
+            return culprit
     return None

@@ -215,6 +215,7 @@ class Writer:
         return {TYPE: name_of(cls), "scalar": self.write(plain), "fields": self._named(attributes_of(value))}
 
     def _items(self, value: Any, base: Any) -> list[Any]:
+        """Write a container's items, or a dict's pairs. Using the methods of `base` bypasses any overrides."""
         if isinstance(value, dict):
             return [[self.write(key), self.write(item)] for key, item in base.items(value)]
         return [self.write(item) for item in base.__iter__(value)]
@@ -250,8 +251,7 @@ class Writer:
 def by_codec(value: Any, lost: list[str]) -> dict[str, Any]:
     """Return a value as a tagged object whose content the `Codec` of its class has written.
 
-    Args:
-        lost: receives a description of each part that the codec drops.
+    A description of each part that the codec drops is appended to `lost`.
 
     Raises:
         UnstorableError: the value would not be read back the same.

@@ -70,6 +70,7 @@ def dump_exception(error: BaseException, lost: list[str], depth: int = 0) -> dic
     rebuilt exception would print another message, the key ``text`` has the original one.
 
     Args:
+        error: the exception to store.
         lost: receives the names of the dropped parts.
         depth: how deeply the exception is nested in an enclosing value.
     """

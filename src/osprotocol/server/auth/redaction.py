@@ -122,7 +122,7 @@ def _redact_outcome(result: Any, kind: str, name: str | None) -> Any:
         return redact(result, fully=True, schema=_schemas(name)[1])
     for codec in results_of_steps(name):
         try:
-            result = redact(result, fully=True, schema=codec.shared_schema(with_names=True))
+            result = redact(result, fully=True, schema=codec.shared_schema(with_extensions=True))
         except Exception:  # noqa: BLE001 - a type's own hooks can fail, and then its secrets are unknown
             return MASK
     return result

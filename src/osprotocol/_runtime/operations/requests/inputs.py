@@ -72,7 +72,7 @@ class _InputCall(RequestCall):
     ) -> None:
         people = (list(config.approvers),) if config is not None and config.approvers else ()  # absent in version 0.1
         rules = () if config is None else rules_of(config)
-        schema = codec.shared_schema(with_names=False)
+        schema = codec.shared_schema(with_extensions=False)
         super().__init__(attempt, position, text, (schema, timeout_ms, *people, *rules), config)
         self.codec = codec
         self.timeout_ms = timeout_ms
