@@ -1,8 +1,12 @@
-"""The active clock: the time that a plain timeout counts.
+"""The active clock, which measures an attempt's time for a *plain* timeout (one with ``clock="active"``).
 
-Most of what stops it is in the run's own state. A parent learns of two more things through `CorrectClock`: that its
-children are paused, and that it had no worker. Downtime is known only afterwards, so a parent keeps the periods that
-it has counted, and downtime is cut out of them. Doing that twice changes nothing.
+The clock runs while the attempt executes, sleeps or waits for children that move. It stops while the run waits for
+people or for a worker, or is paused. `RunState.active_us` is the time counted so far, and `RunState.active_since` says
+since when the clock has been running.
+
+A parent learns two more facts through `CorrectClock`: that all its children are paused, and that it had no worker
+(*downtime*). Downtime is known only afterwards, so a parent stores the periods that it has counted in
+`RunState.active_periods`, and downtime is cut out of them. Cutting out the same downtime twice changes nothing.
 """
 
 from __future__ import annotations
@@ -16,9 +20,9 @@ from osprotocol._values.json import decode, encode
 from osprotocol.protocol.run import RunStatus
 
 Period: TypeAlias = tuple[int, int]
-"""A beginning and an end."""
+"""The instants at which a period begins and ends."""
 _KEPT_PERIODS = 16
-"""Bounds a row. The longest are kept; the others count for good."""
+"""Bounds the size of a row. The longest periods are stored; downtime in the others can no longer be discounted."""
 
 
 def has_plain_timeout(state: RunState) -> bool:
@@ -28,7 +32,7 @@ def has_plain_timeout(state: RunState) -> bool:
 
 
 def is_timed(state: RunState) -> bool:
-    """Return whether a plain timeout depends on a run's children: its own, or that of a run above it."""
+    """Return whether the run or one of its ancestors has a plain timeout, which then depends on the run's children."""
     return bool(state.has_timed_ancestor) or has_plain_timeout(state)
 
 
@@ -39,20 +43,22 @@ def may_count_downtime(state: RunState) -> bool:
 
 
 def update_active_clock(state: RunState, before: RunState | None, status: RunStatus, now: int) -> None:
-    """Start or stop the clock at the end of a transition."""
-    counting = (
+    """Start or stop the clock at the end of a transition from the state `before` to the new `status`."""
+    should_run = (
         status is RunStatus.IN_PROGRESS
         and state.attempt_at is not None
+        # A run that is woken and has no owner is waiting for a worker.
         and not (state.owner is None and state.wake)
         and not (state.owner is None and state.children_paused_at)
         and state.pause_settled_at is None
     )
     if state.active_since is None:
-        if counting:
+        if should_run:
             state.active_since = now
-    elif counting:
+    elif should_run:
         return
-    elif state.policy == "{}" or state.ended_at is not None:  # `stop_active_clock`, inlined: every run passes here
+    # This inlines `stop_active_clock` for speed, since every run ends here.
+    elif state.policy == "{}" or state.ended_at is not None:
         state.active_us += max(0, now - state.active_since)
         state.active_since = None
     else:
@@ -71,7 +77,7 @@ def stop_active_clock(state: RunState, at: int, before: RunState | None = None) 
 
 
 def counted_downtime_us(state: RunState, downtimes: Sequence[Period], now: int) -> int:
-    """Return how much of some downtimes the clock has counted."""
+    """Return how many microseconds of the given downtimes the clock has counted."""
     if not may_count_downtime(state):
         return 0
     periods = [*_kept_periods(state), *_running_period(state, now)]
@@ -79,7 +85,10 @@ def counted_downtime_us(state: RunState, downtimes: Sequence[Period], now: int) 
 
 
 def discount_downtime(state: RunState, downtimes: Sequence[Period], now: int) -> bool:
-    """Take downtimes off the clock, and return whether it had counted any. The end of the transition restarts it."""
+    """Subtract downtimes from the clock, and return whether it had counted any of them.
+
+    This may stop the clock; `update_active_clock` restarts it at the end of the transition.
+    """
     counted_us = counted_downtime_us(state, downtimes, now)
     if not counted_us:
         return False
@@ -91,6 +100,7 @@ def discount_downtime(state: RunState, downtimes: Sequence[Period], now: int) ->
 
 
 def _running_period(state: RunState, until: int) -> list[Period]:
+    """Return the period that the clock is counting, as a list; empty if there is none, or downtime cannot affect it."""
     if state.active_since is None or until <= state.active_since or _only_sleeps(state):
         return []
     return [(state.active_since, until)]
@@ -102,17 +112,20 @@ def _only_sleeps(state: RunState) -> bool:
 
 
 def _kept_periods(state: RunState) -> list[Period]:
-    # A worker of an earlier release begins an attempt without clearing them.
+    """Return the stored periods of the current attempt."""
+    # A worker of an earlier release begins an attempt without clearing the periods of the previous one.
     began_at = state.attempt_at or 0
     return [(since, until) for since, until in decode(state.active_periods or "[]") if since >= began_at]
 
 
 def _keep(state: RunState, periods: list[Period]) -> None:
+    """Store the longest of the periods in the state."""
     longest = sorted(periods, key=lambda period: _total_us([period]))[-_KEPT_PERIODS:]
     state.active_periods = encode(longest)
 
 
 def _without(periods: list[Period], downtimes: Sequence[Period]) -> list[Period]:
+    """Return the parts of the periods that lie outside all downtimes."""
     for down_at, up_at in downtimes:
         earlier = [(since, min(until, down_at)) for since, until in periods if since < down_at]
         later = [(max(since, up_at), until) for since, until in periods if until > up_at]

@@ -1,4 +1,9 @@
-"""Chapters: a run begins again from its first line, with other input and an empty journal, under the same id."""
+"""The handlers for chapters, which keep the journal of a long-lived run short (Temporal's continue-as-new).
+
+With `ctx.continue_with`, a run begins again from its first line, with new input but the same id, and replay ignores the
+earlier events. A request whose answer the code has not seen is *carried* into the next chapter, and *reused* if the
+code asks the same question there, so that no vote or answer is lost.
+"""
 
 from __future__ import annotations
 
@@ -10,20 +15,25 @@ from osprotocol._tracing.contexts import after
 from osprotocol.errors import RequestNotFoundError
 
 CONTINUED = "run.continued"
-"""The event with which each chapter but the first begins."""
+"""The type of the event with which each chapter but the first begins."""
 CARRIED = "@"
-"""Before the position of a request that was asked in the chapter before, where something else may be asked now."""
+"""The prefix of a carried request's position. The new chapter may ask something else at the plain position."""
 
 
 def continue_with(transition: Transition, command: ContinueWith) -> None:
-    """Begin the next chapter: attempts, timeout and the count of events start anew.
+    """Begin the next chapter, in which the attempts, the timeout and the count of events start afresh.
 
-    A pause stays. So does a cancel that the code has not been told of: it is told at its first wait in this chapter.
+    A pause stays. So does a cancel that the code has not received: the code gets it at its first wait in the new
+    chapter.
     """
     transition.fence(command.epoch)
-    # What the last chapter asked and this one did not ask again goes too.
-    left = [one.position for one in transition.state.requests if one.is_open and one.id not in command.carried]
-    for position in dict.fromkeys(left):
+    # This also closes the requests that were carried into the ending chapter and were not reused there.
+    abandoned_positions = [
+        request.position
+        for request in transition.state.requests
+        if request.is_open and request.id not in command.carried
+    ]
+    for position in dict.fromkeys(abandoned_positions):
         if position is not None:
             transition.close_open_requests(position)
     number = transition.emit(CONTINUED, name=str(command.chapter), text=command.input)
@@ -41,23 +51,23 @@ def continue_with(transition: Transition, command: ContinueWith) -> None:
         owner=None,
         executing=False,
         wake_at=None,
-        requests=tuple(one for one in transition.state.requests if one.is_open),
+        requests=tuple(request for request in transition.state.requests if request.is_open),
     )
     transition.wake(number)
 
 
 def carry_over(transition: Transition, command: CarryOver) -> None:
-    """Keep a request, open or decided, for code that asks the same in this chapter."""
+    """Keep a request, open or decided, for code that asks the same question in the new chapter."""
     request = _named(transition, command.request_id)
     if request.status == "cancelled" or request.position is None:
         return
     transition.put(request._replace(position=f"{CARRIED}{request.position}"))
-    told = {"requestId": request.id, "prompt": request.prompt}
-    transition.emit("request.carried", told, name=request.kind, digest=command.ask_digest)
+    data = {"requestId": request.id, "prompt": request.prompt}
+    transition.emit("request.carried", data, name=request.kind, digest=command.ask_digest)
 
 
 def reuse(transition: Transition, command: ReuseRequest) -> None:
-    """The code asks what the chapter before asked: that request goes on, with its votes, deadline and answer."""
+    """Move a carried request to the position that asks it again, with its votes, deadline and answer."""
     transition.fence(command.epoch)
     request = _named(transition, command.request_id)
     if transition.state.cancel == "cancelling":
@@ -67,7 +77,7 @@ def reuse(transition: Transition, command: ReuseRequest) -> None:
     data = request_event_data(request)
     number = transition.emit("request.reused", data, command.position, request.kind, digest=command.ask_digest)
     if not request.is_open:
-        transition.wake(number)  # it was decided between the chapters
+        transition.wake(number)  # The request was decided between the chapters.
     transition.reply = request
 
 

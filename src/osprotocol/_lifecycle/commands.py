@@ -496,7 +496,7 @@ class Deliver(NamedTuple):
 
 
 class RefuseAnswer(NamedTuple):
-    """The worker, which has the type, refuses an answer that the schema let pass."""
+    """Reopen a request whose answer the worker cannot use, such as one that fits the schema but not the type."""
 
     epoch: int
     request_id: str

@@ -1,4 +1,11 @@
-"""End a run: completion, failure with or without a retry, and cancellation. Also records its successor."""
+"""The handlers that end an attempt or a run: completion, failure with or without a retry, and cancellation.
+
+A cancel has up to three phases, in `RunState.cancel`. It is ``asked`` while a ``before_cancel`` callback may veto it,
+and ``cancelling`` while the code cleans up, until `RunState.cancel_deadline` at the latest. Then the run is final. A
+cancel that is not graceful, or of a run that has not begun, ends the run at once.
+
+This module also records that a run was retried or forked. `decide` calls the handlers.
+"""
 
 from __future__ import annotations
 
@@ -29,13 +36,15 @@ from osprotocol.errors import AlreadyRetriedError
 from osprotocol.protocol.run import RunStatus
 
 _AUTOMATIC = re.compile(r"expiry|timeout|(run|schedule):.*")
-"""Those who cancel and are not people."""
+"""Matches the actors of a cancel that are not people."""
 
 CLEANUP_INTERRUPTED = "cleanupInterrupted"
-"""The field in which ``run.cancelled`` says that a cleanup was stopped while it executed, if no ``error`` does."""
+"""The field of ``run.cancelled`` that says that a cleanup was stopped while it executed. It is omitted beside an
+``error``."""
 
 
 def complete(transition: Transition, command: Complete) -> None:
+    """End the run with its result. A cancelling run ends as cancelled, even though its code has returned."""
     transition.fence(command.epoch)
     if transition.state.cancel == "cancelling":
         end_cancelled(transition, None, None)
@@ -44,6 +53,7 @@ def complete(transition: Transition, command: Complete) -> None:
 
 
 def fail(transition: Transition, command: Fail) -> None:
+    """End the attempt with an error: schedule the next attempt, or fail the run. A cancelling run ends as cancelled."""
     transition.fence(command.epoch)
     state, policy = transition.state, transition.policy
     if state.cancel == "cancelling":
@@ -55,34 +65,35 @@ def fail(transition: Transition, command: Fail) -> None:
             data["traceback"] = command.traceback
         transition.end(RunStatus.FAILED, "run.failed", data, error=command.error)
         return
-    delay = backoff_us(
+    delay_us = backoff_us(
         state.attempt, policy.delay_ms, policy.backoff, policy.max_delay_ms, policy.jitter, command.fraction
     )
     if command.after_ms is not None:
-        delay = command.after_ms * US_PER_MS
-    delay = max(delay, command.least_ms * US_PER_MS)
+        delay_us = command.after_ms * US_PER_MS
+    delay_us = max(delay_us, command.least_ms * US_PER_MS)
+    # The next attempt does not replay these positions, so nothing would wait for their requests.
     for position in (*command.forgotten, *command.offered):
         transition.close_open_requests(position)
     data = {"attempt": state.attempt, "error": decode(command.error)}
-    note_failure(state, FailedTry(transition.now, transition.now + delay - state.paused_us, None, data))
+    note_failure(state, FailedTry(transition.now, transition.now + delay_us - state.paused_us, None, data))
     number = transition.emit(
         "run.retrying",
         {
             **data,
-            "retryAt": to_iso(transition.now + delay),
+            "retryAt": to_iso(transition.now + delay_us),
             "forgotten": list(command.forgotten),
             "offered": list(command.offered),
         },
     )
     transition.set(owner=None, executing=False, attempt_at=None, active_us=0, active_since=None, wake=0, wake_at=None)
-    if delay:
-        transition.set(retry_at=transition.now + delay)
+    if delay_us:
+        transition.set(retry_at=transition.now + delay_us)
     else:
         transition.wake(number)
 
 
 def plan_again(transition: Transition, command: PlanAgain) -> None:
-    """Set records aside as a retry does. The attempt keeps its number and its timeout."""
+    """Forget and offer records as a retry does, and release the run. The attempt keeps its number and its timeout."""
     transition.fence(command.epoch)
     if transition.state.cancel == "cancelling":
         raise transition.rejection("retry")
@@ -97,6 +108,7 @@ def plan_again(transition: Transition, command: PlanAgain) -> None:
 
 
 def cancel(transition: Transition, command: Cancel) -> None:
+    """Cancel a run, and reply with the phase that it is in now: ``asked``, ``cancelling`` or ``cancelled``."""
     state = transition.state
     if state.is_final:
         if not command.following:
@@ -108,6 +120,7 @@ def cancel(transition: Transition, command: Cancel) -> None:
         _cancel_at_once(transition, command, reason)
     elif state.cancel == "cancelling" or (state.cancel == "asked" and not command.following):
         transition.reply = "cancelling" if state.cancel == "cancelling" else "asked"
+    # The run has a before_cancel callback. It is not consulted between attempts, or about a derived cancel.
     elif state.judged and not command.following and state.attempt_at is not None:
         transition.set(cancel="asked", cancel_at=transition.now, cancel_by=command.by, cancel_reason=reason)
         transition.emit("run.cancel-asked", {"by": command.by, "reason": reason})
@@ -118,6 +131,7 @@ def cancel(transition: Transition, command: Cancel) -> None:
 
 
 def _cancel_at_once(transition: Transition, command: Cancel, reason: str | None) -> None:
+    """End the run as cancelled without a cleanup. An earlier cancel keeps its actor unless this one has a reason."""
     state = transition.state
     if state.cancel == "none" or command.reason is not None:
         transition.set(cancel_by=command.by, cancel_reason=reason)
@@ -126,7 +140,7 @@ def _cancel_at_once(transition: Transition, command: Cancel, reason: str | None)
 
 
 def _is_graceful(transition: Transition, command: Cancel) -> bool:
-    """Return whether a cancel lets the code run. A rollback that is under way or due yields only to explicit force."""
+    """Return whether a cancel lets the code clean up. Only explicit force stops a rollback that is under way or due."""
     if command.graceful is not None:
         return command.graceful
     state = transition.state
@@ -135,17 +149,21 @@ def _is_graceful(transition: Transition, command: Cancel) -> bool:
 
 
 def cleanup_deadline(transition: Transition, wait_us: int = 0) -> int | None:
-    """Return the deadline of a cleanup that starts after a wait; None while its clock is stopped."""
+    """Return the deadline of a cleanup that starts `wait_us` from now; None if its time does not count at present.
+
+    The time does not count while the run has no worker, has an open request, waits for an abandoned thread, or is in a
+    saga.
+    """
     state = transition.state
     if state.owner is None or state.open_requests or state.abandoned_step is not None:
         return None
-    if state.saga is not None:  # no timer may end it before its undos; the attempt keeps the time
+    if state.saga is not None:  # No timer may end the run before its undos, so the attempt tracks the time itself.
         return None
     return transition.now + wait_us + transition.policy.graceful_timeout_ms * US_PER_MS
 
 
 def await_stopped(transition: Transition, command: AwaitStopped) -> None:
-    """Show which thread holds the run, and keep the wait for stopped work from using up the time for a cleanup."""
+    """Record which step's thread the run waits for, and keep that wait from using up the time for a cleanup."""
     transition.fence(command.epoch)
     transition.set(abandoned_step=command.step)
     if transition.state.cancel == "cancelling":
@@ -154,6 +172,7 @@ def await_stopped(transition: Transition, command: AwaitStopped) -> None:
 
 
 def extend_cleanup(transition: Transition, command: ExtendCleanup) -> None:
+    """Postpone the deadline of the cleanup, if it has one."""
     transition.fence(command.epoch)
     state = transition.state
     if state.cancel_deadline is not None:
@@ -170,7 +189,7 @@ def set_saga(transition: Transition, command: SetSaga) -> None:
     transition.set(saga=command.phase)
     if state.cancel == "cancelling":
         transition.set(cancel_deadline=cleanup_deadline(transition))
-    transition.emit("run.status")  # other processes notice a changed row by its event
+    transition.emit("run.status")  # Other processes notice a changed row only by a new event.
 
 
 def cut_off_cleanup(transition: Transition) -> None:
@@ -187,18 +206,19 @@ def cut_off_problem(policy: Policy) -> UnfinishedCleanup | None:
 
 
 def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_confirmed: bool = False) -> None:
-    """Close the open requests, clear any pause, and wake the code for its cleanup.
+    """Enter the phase ``cancelling``: close the open requests, clear any pause, and wake the code for its cleanup.
 
-    In a restored backup, the cleanup stays held unless a person has cancelled since.
+    In a restored backup, an attention request holds the run, since the cleanup may already have run after the backup
+    was made. That hold stays unless a person has cancelled the run since the restore, or an ancestor (`is_confirmed`).
     """
     state = transition.state
     transition.clear_pause()
-    restored = attention_for(state, RESTORED)
-    is_since = restored is None or state.cancel_at is None or state.cancel_at >= restored.opened_at
-    is_confirmed |= is_since and not _AUTOMATIC.fullmatch(by)
-    if attention_for(state, "mismatch") or (restored and not is_confirmed):
-        transition.require_format(SAFE_RECOVERY)  # an older worker would not wait for the answer
-    _close_for_cancel(transition, None if is_confirmed else restored)
+    restore_hold = attention_for(state, RESTORED)
+    is_after_restore = restore_hold is None or state.cancel_at is None or state.cancel_at >= restore_hold.opened_at
+    is_confirmed |= is_after_restore and not _AUTOMATIC.fullmatch(by)
+    if attention_for(state, "mismatch") or (restore_hold and not is_confirmed):
+        transition.require_format(SAFE_RECOVERY)  # An older worker would not wait for the answer.
+    _close_for_cancel(transition, None if is_confirmed else restore_hold)
     deadline = cleanup_deadline(transition)
     deadline_text = None if deadline is None else to_iso(deadline)
     number = transition.emit("run.cancelling", {"by": by, "reason": reason, "deadline": deadline_text})
@@ -208,7 +228,8 @@ def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_conf
         cancel_by=by,
         cancel_reason=reason,
         cancel_deadline=deadline,
-        attempt_at=state.attempt_at or transition.now,  # between two attempts, the cleanup is part of the last
+        # Between two attempts, the cleanup counts as part of the earlier one.
+        attempt_at=state.attempt_at or transition.now,
         wake_at=None,
         retry_at=None,
         retrying=state.retrying if state.saga == "undoing" else None,
@@ -219,18 +240,19 @@ def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_conf
 
 
 def _close_for_cancel(transition: Transition, hold: RequestState | None) -> None:
-    """Close the open requests, except for a hold that stays, and those of a rollback, which outlasts the cancel."""
+    """Close the open requests, except for `hold` and the requests of a rollback, which outlasts the cancel."""
     kept = [request for request in transition.state.requests if request is hold or is_undo_request(request)]
     transition.close_open_requests(keep=kept)
 
 
 def cancel_for_children(state: RunState) -> Cancel:
-    """Return the cancel that the children of a cancelling run get."""
+    """Return the command that cancels the children of a cancelling run."""
     why = f": {state.cancel_reason}" if state.cancel_reason else ""
     return Cancel(f"run:{state.id}", f"the parent run was cancelled{why}", None, following=True)
 
 
 def judge_cancel(transition: Transition, command: JudgeCancel) -> None:
+    """Apply the result of ``before_cancel``. Do nothing if the cancel no longer waits for that result."""
     transition.fence(command.epoch)
     state = transition.state
     if state.cancel != "asked":
@@ -250,7 +272,15 @@ def end_cancelled(
     *,
     interrupts_cleanup: bool = False,
 ) -> None:
-    """End the run as `cancelled`. The reason and actor of a requested cancel override those from the code."""
+    """End the run as ``cancelled``.
+
+    Args:
+        transition: collects the changes.
+        reason: why the code ends this way. If a cancel was requested, its reason is used instead.
+        by: the actor, which a requested cancel overrides likewise.
+        unfinished: why the cleanup is incomplete, which becomes the run's error.
+        interrupts_cleanup: the cleanup is stopped while it executes.
+    """
     state = transition.state
     reason = state.cancel_reason if state.cancel_by is not None else reason
     by = state.cancel_by if state.cancel_by is not None else by

@@ -1,7 +1,8 @@
-"""The formats of journals. A worker executes only the runs whose format it knows.
+"""The format numbers of journals, which keep older workers away from runs that they would execute wrongly.
 
-A run has the first format until it stores something that older workers would misread. The format says who may execute
-a run, and not how to read a record: one journal can have records of several releases.
+A worker executes only the runs whose format it knows. A run has the first format until it stores something that older
+workers would misread. The format says who may execute a run, and not how to read a record: one journal can have records
+of several releases. To add a format, see ``tests/releases/README.md``.
 """
 
 from typing import Any, Final
@@ -9,9 +10,9 @@ from typing import Any, Final
 FIRST_FORMAT: Final = 1
 """What the releases up to 0.2.0 read and write."""
 STABLE_REPLAY: Final = 2
-"""Draws, digests, verdicts and the cleanup of stopped branches, as 0.3.0 records them."""
+"""Generated values, digests, verdicts and the cleanup of stopped branches, as 0.3.0 records them."""
 SAFE_RECOVERY: Final = 3
-"""Cleanups that wait for a person or for matching code, and what else 0.3.0 would execute or end wrongly."""
+"""Cleanups that wait for a person or for matching code, and anything else that 0.3.0 would execute or end wrongly."""
 STOPPED_WORK: Final = 4
 """Cleanups of branches and of hosted tasks that 0.4.0 would reach later or drop, and the reasons of cancelled items.
 
@@ -28,13 +29,14 @@ NEWEST_FORMAT: Final = STEP_LIMITS
 
 
 def tried_field(format: int) -> str:
-    """Return the field in which an attention request lists the codes that do not fit its run.
+    """Return the payload field in which an attention request lists the code versions that do not match its run.
 
-    A worker up to 0.2.0 that finds ``tried`` claims the run when it joins, in one commit with those that it can read.
+    A worker up to 0.2.0 that finds ``tried`` claims the run when it joins, in one commit with the runs that it can
+    read. So runs of later formats hide the list under another name.
     """
     return "tried" if format == FIRST_FORMAT else "triedCodes"
 
 
 def tried_codes(payload: dict[str, Any]) -> list[str] | None:
-    """Return those codes; None if the request is about something else."""
+    """Return the code versions that an attention request lists as not matching; None if it is about something else."""
     return payload.get("tried") if "tried" in payload else payload.get("triedCodes")

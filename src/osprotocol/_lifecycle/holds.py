@@ -1,7 +1,11 @@
-"""May this begin? `hold_on` answers for admission under a limit, for a claim, and for the start of a step.
+"""Holds: the reasons why nothing of a run may begin, and tests for the attention requests that hold a run.
 
-A run's pause or gate reaches its descendants as a stored pause, so each run's own state has the answer. Pauses of
-queues and workflows change no run: `Pauses.find_paused` finds them, for a run and its ancestors.
+`hold_on` is the one rule for admission under a limit, for a claim, and for the start of a step. An *attention request*
+asks an operator about a problem, which the field ``reason`` of its payload names. A *gate* is an approval or input that
+was opened from outside the run's code.
+
+A run's pause or gate reaches its descendants as a stored pause, so each run's own state is enough to decide. Pauses of
+queues and workflows change no run, so the caller looks them up for the run and its ancestors (`_store/pauses.py`).
 """
 
 from __future__ import annotations
@@ -20,18 +24,18 @@ STORED_HOLDS = ("pause", "request")
 RESTORED = "restored"
 """The reason of the attention request that holds a run in a restored backup."""
 REJECTION = "rejection"
-"""The reason of the one that holds a run whose code has not read that an approval was rejected."""
+"""The reason of the attention request that holds a run whose code has not read that an approval was rejected."""
 
 
-def hold_on(state: RunState, first_at: int | None = None, *, is_queue_paused: bool = False) -> Hold | None:
-    """Return why nothing of a run may begin, or None if it may.
+def hold_on(state: RunState, begins_at: int | None = None, *, is_queue_paused: bool = False) -> Hold | None:
+    """Return why nothing of a run may begin, or None if nothing holds the run.
 
     Args:
         state: the run.
-        first_at: when it would begin, if nothing of it has begun yet.
+        begins_at: when the run would begin, if nothing of it has begun yet. Without it, the expiry is not checked.
         is_queue_paused: its queue or workflow is paused, or that of an ancestor.
     """
-    if first_at is not None and state.expires_at is not None and state.expires_at <= first_at:
+    if begins_at is not None and state.expires_at is not None and state.expires_at <= begins_at:
         return "expiry"
     if state.pause_at is not None:
         return "pause"
@@ -43,28 +47,30 @@ def hold_on(state: RunState, first_at: int | None = None, *, is_queue_paused: bo
 
 
 def is_overdue(state: RunState) -> bool:
-    """Return whether the attempt has timed out, and fails as soon as none of its threads executes."""
+    """Return whether the attempt has timed out, and will fail as soon as none of its threads is executing."""
     return state.timed_out and state.cancel != "cancelling" and parse_policy(state.policy).on_timeout == "fail"
 
 
 def attention_for(state: RunState, reason: str) -> RequestState | None:
     """Return the attention request that holds a run for this reason, if there is one."""
-    holding = (one for one in state.requests if one.holds and one.kind == "attention")
-    return next((one for one in holding if decode_or(one.payload or "{}", dict, {}).get("reason") == reason), None)
+    holding = (request for request in state.requests if request.holds and request.kind == "attention")
+    return next(
+        (request for request in holding if decode_or(request.payload or "{}", dict, {}).get("reason") == reason), None
+    )
 
 
 def is_undo_request(request: RequestState) -> bool:
-    """Return whether a rollback has asked this, open or not."""
+    """Return whether a request, open or closed, was opened by the rollback of a saga."""
     return request.kind == "attention" and is_about_undo(request.kind, decode_or(request.payload, dict, {}))
 
 
 def is_about_unfinished_work(request: RequestState) -> bool:
-    """Return whether a rollback has asked this because a step or child run of its block had not ended."""
+    """Return whether a rollback opened this request because a step or child run of its block had not ended."""
     return is_undo_request(request) and decode_or(request.payload, dict, {}).get("problem") == "running"
 
 
 def is_about_undo(kind: str, payload: object) -> bool:
-    """As `is_undo_request`, for the kind and the decoded payload of a request."""
+    """Return whether a request of this kind, with this decoded payload, was opened by the rollback of a saga."""
     return _is_about(UNDO, kind, payload)
 
 
@@ -83,9 +89,19 @@ def _is_about(reason: str, kind: str, payload: object) -> bool:
 
 
 def meant_by(answer: object, payload_by_id: Mapping[str, object]) -> list[str]:
-    """Return the open requests for which an answer without an id may be. The hold of a restore takes only ``retry``."""
-    holds = [key for key, one in payload_by_id.items() if isinstance(one, dict) and one.get("reason") == RESTORED]
-    return [key for key in payload_by_id if (key in holds) == (answer == "retry")] or list(payload_by_id)
+    """Return the ids of the open requests that an answer without a request id may be meant for.
+
+    The hold of a restored backup accepts only ``retry``. So that answer selects the hold, and any other answer selects
+    the other requests. If this leaves none, all ids are returned.
+    """
+    restore_hold_ids = [
+        request_id
+        for request_id, payload in payload_by_id.items()
+        if isinstance(payload, dict) and payload.get("reason") == RESTORED
+    ]
+    return [
+        request_id for request_id in payload_by_id if (request_id in restore_hold_ids) == (answer == "retry")
+    ] or list(payload_by_id)
 
 
 def ancestors(state: RunState, load: Callable[[int], RunState | None]) -> Iterator[RunState]:

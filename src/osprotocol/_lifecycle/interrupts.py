@@ -1,6 +1,8 @@
-"""Interrupts: the input requests that approve and reject answer too, with True and False.
+"""Interrupts: input requests that people may also answer with approve and reject, meaning True and False.
 
-They come from a graph's ``interrupt()`` that takes any value or a boolean.
+A LangGraph node pauses with ``interrupt()``, which opens an input request. Such a request counts as an interrupt here
+if it accepts any value or a boolean. The functions take a stored `RequestState` or a public `Request`, so that `decide`
+and the clients apply the same rule.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ AnyRequest = TypeVar("AnyRequest", bound=Request | RequestState)
 
 
 def is_interrupt(request: Request | RequestState) -> bool:
-    """Return whether a request is an input that takes approve and reject."""
+    """Return whether a request is an input that also accepts approve and reject."""
     if request.kind != "input":
         return False
     if not isinstance(request, RequestState):
@@ -30,6 +32,7 @@ def is_interrupt(request: Request | RequestState) -> bool:
 
 
 def _is_from_interrupt(request: RequestState) -> bool:
+    """Return whether ``interrupt()`` opened the request. For rows of releases up to 0.4.0, its position decides."""
     if request.is_from_interrupt is None:
         return is_position_of_interrupt(request.position)
     return request.is_from_interrupt
@@ -41,11 +44,14 @@ def is_untyped_interrupt(request: Request) -> bool:
 
 
 def counts_as(request: Request | RequestState, kinds: tuple[str, ...]) -> bool:
-    """Return whether a request takes the answers that one of these kinds does."""
+    """Return whether a request is of one of these kinds. An interrupt also counts as an ``approval``."""
     return request.kind in kinds or ("approval" in kinds and is_interrupt(request))
 
 
 def open_requests_for(requests: Iterable[AnyRequest], kinds: tuple[str, ...]) -> list[AnyRequest]:
-    """Return the requests that an answer for these kinds may mean if it names none. Approvals precede interrupts."""
+    """Return the open requests that an answer for these kinds may be meant for, if the answer names no request.
+
+    A vote is taken to mean an interrupt only if no approval is open.
+    """
     candidates = [request for request in requests if request.status == "open" and counts_as(request, kinds)]
     return [request for request in candidates if request.kind in kinds] or candidates

@@ -1,4 +1,8 @@
-"""Open a request: a question to people, or a wait for a message."""
+"""The handler of `OpenRequest`, which opens a question to people or a wait for a message.
+
+A request without a position holds the whole run. Unless it is an attention request (a question from the engine to an
+operator), it also pauses the run's descendants. `votes.py` closes requests.
+"""
 
 from __future__ import annotations
 
@@ -29,12 +33,14 @@ def check_open_request_limit(run_id: str, count: int) -> None:
 
 
 def open_request(transition: Transition, command: OpenRequest) -> None:
+    """Store a new request, and reply with it. A cancelling run may open only attention requests."""
     state = transition.state
     if command.epoch is not None:
         transition.fence(command.epoch)
     if state.is_final or (state.cancel == "cancelling" and command.kind != "attention"):
         raise transition.rejection(f"ask for {command.kind}", "" if state.is_final else "it is ending")
     if state.cancel == "cancelling":
+        # The cleanup waits for the answer, without a deadline. An older worker would not wait.
         transition.require_format(SAFE_RECOVERY)
         transition.set(cancel_deadline=None)
         command = command._replace(prompt=f"{command.prompt} {_advice_while_cancelling(state)}")
@@ -42,6 +48,7 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
     check_quorum((*command.approvers, *rules.escalate_to), command.required, rules.excluded)
     if command.kind != "attention":
         check_open_request_limit(state.id, state.open_requests)
+    # The request's id has the number of its event, so nothing may be emitted before "request.opened".
     number = state.event + len(transition.events) + 1
     expires_at = None if command.timeout_ms is None else transition.now + command.timeout_ms * US_PER_MS
     request = RequestState(
@@ -84,8 +91,10 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
 
 
 def _advice_while_cancelling(state: RunState) -> str:
-    price = "" if state.saga is None else f" ({_prices.FORCE_IN_SAGA})"
-    return f"The run is cancelling, and its cleanup waits for this; 'osp cancel {state.id} --force' skips it{price}."
+    consequence = "" if state.saga is None else f" ({_prices.FORCE_IN_SAGA})"
+    return (
+        f"The run is cancelling, and its cleanup waits for this; 'osp cancel {state.id} --force' skips it{consequence}."
+    )
 
 
 def request_event_data(request: RequestState) -> dict[str, Any]:
@@ -101,8 +110,9 @@ def request_event_data(request: RequestState) -> dict[str, Any]:
 
 
 def _rules(transition: Transition, command: OpenRequest) -> Rules:
+    """Return the rules of a new request. People who are approvers already are left out of its escalation."""
     if command.topic is not None:
-        return Rules()  # a message wait has no approvers
+        return Rules()  # A wait for a message has no approvers.
     approvers = {identity(name) for name in command.approvers}
     escalate_to = tuple(name for name in command.escalate_to if identity(name) not in approvers)
     return Rules(

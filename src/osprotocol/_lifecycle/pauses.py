@@ -1,4 +1,9 @@
-"""Pause and resume a run. Its descendants inherit its pause, and are paused as well while it has an open gate."""
+"""The handlers that pause and resume a run, and that pass pauses down to its descendants.
+
+Descendants inherit a run's pause. They are also paused while the run has an open *gate*: an approval or input without a
+position, which was opened from outside its code or asks for more budget. An inherited pause has ``run:PARENT_ID`` as
+its `RunState.pause_by`, and only such a pause ends when the parent resumes.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +17,13 @@ from osprotocol._lifecycle.transition import Transition
 
 
 def pause(transition: Transition, command: Pause) -> None:
+    """Pause a run and its descendants. An inherited pause leaves an existing pause as it is."""
     state = transition.state
     if command.following:
         if state.is_final or state.cancel == "cancelling":
             return
     elif command.gate_above is not None and state.pause_by == f"run:{state.parent_id}":
-        _end(transition, command.by)  # a person's pause outlasts the gate
+        _end(transition, command.by)  # Replace the inherited pause with the person's, which outlasts the gate.
     elif state.pause_at is not None:
         raise transition.rejection("pause", "it is already paused")
     elif state.is_final or state.cancel != "none":
@@ -28,6 +34,11 @@ def pause(transition: Transition, command: Pause) -> None:
 
 
 def resume(transition: Transition, command: Resume) -> None:
+    """End the pause of a run and its descendants.
+
+    While an ancestor waits at a gate, an inherited pause cannot be ended, and a person's pause turns into an inherited
+    one.
+    """
     state = transition.state
     if command.following and state.pause_by != command.by:
         return
@@ -49,7 +60,7 @@ def pass_down(transition: Transition) -> None:
 
 
 def pause_for_children(state: RunState) -> Pause | None:
-    """Return the pause that the children of a run inherit now, if there is one."""
+    """Return the pause that the children of a run inherit at present; None if they inherit none."""
     if state.pause_at is not None:
         return Pause(f"run:{state.id}", state.pause_reason, following=True)
     for gate in _gates(state):
@@ -59,13 +70,16 @@ def pause_for_children(state: RunState) -> Pause | None:
 
 
 def gate_above(state: RunState, load: Callable[[int], RunState | None]) -> str | None:
-    """Return the reason for a pause if an ancestor has an open gate. A budget needs none: each step checks it."""
-    gated = (one for one in ancestors(state, load) if not all(map(is_for_budget, _gates(one))))
-    return next((f"run {one.id} waits at a gate" for one in gated), None)
+    """Return the reason for a pause if an ancestor has an open gate; otherwise None. `load` reads a run by its key.
+
+    A question about the budget does not count, because each step checks the budget itself.
+    """
+    gated = (ancestor for ancestor in ancestors(state, load) if not all(map(is_for_budget, _gates(ancestor))))
+    return next((f"run {ancestor.id} waits at a gate" for ancestor in gated), None)
 
 
 def _gates(state: RunState) -> list[RequestState]:
-    return [one for one in state.requests if one.holds and one.kind != "attention"]
+    return [request for request in state.requests if request.holds and request.kind != "attention"]
 
 
 def _begin(transition: Transition, by: str, reason: str | None) -> None:

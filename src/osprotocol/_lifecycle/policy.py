@@ -1,4 +1,9 @@
-"""A run's stored options, in the form that deciding needs, and the delay before a retry."""
+"""`Policy`, the options that `decide` needs, and its stored form in the column `RunState.policy`.
+
+The column is JSON of the fields that differ from their defaults, so neither the names nor the defaults may change. It
+also has what the run has spent and who started it. The ``with_`` functions take and return that text. This module also
+computes the delay before a retry.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,12 @@ from osprotocol.protocol.timeout import Timeout
 
 
 class Quota(NamedTuple):
-    """The numbers of a limit."""
+    """The numbers of a concurrency limit, a rate limit, or both. None means no limit of that kind.
+
+    Attributes:
+        runs: how many runs, or tries of a step, may hold a slot at the same time.
+        starts: how many may start within `per_ms` milliseconds.
+    """
 
     runs: int | None = None
     starts: int | None = None
@@ -22,15 +32,19 @@ class Quota(NamedTuple):
 
 
 class Policy(NamedTuple):
-    """What of the options is stored, and what the run has spent. Durations are milliseconds.
-
-    Money is counted in billionths of a US dollar.
+    """A run's stored options, and what it has spent. Money is counted in billionths of a US dollar.
 
     Attributes:
-        shares_budget: the budget of a run above it limits it too.
-        added_usd, added_tokens: what people added to the budget.
-        is_budget_final: a person has said that nothing more is added.
-        starters: who started, retried or forked the run, or one from which it comes; the last one first.
+        timeout_ms, on_timeout, timeout_clock: from its `Timeout`.
+        retry_attempts, delay_ms, backoff, max_delay_ms, jitter: from its `Retry`. The first attempt is not counted.
+        cancel_reason, graceful, graceful_timeout_ms: from its `Cancel`.
+        runs, starts, per_ms: its `Quota`.
+        budget_usd, budget_tokens: from its `Budget`.
+        shares_budget: the budget of an ancestor limits it too.
+        added_usd, added_tokens: what people have added to the budget.
+        is_budget_final: a person has decided that nothing more is added.
+        spent_usd, spent_tokens: what it and its descendants have spent.
+        starters: who started, retried or forked it or a run from which it was made; the latest first.
     """
 
     timeout_ms: int | None = None
@@ -73,7 +87,7 @@ def policy_text(
     limit: Limit | None = None,
     budget: Budget | None = None,
 ) -> str:
-    """The stored form of options."""
+    """Return the stored policy of a run with these options."""
     if (timeout, retry, cancel, limit, budget) == (None,) * 5:
         return _DEFAULT_TEXT
     policy = _DEFAULT
@@ -100,43 +114,44 @@ def policy_text(
 
 
 def text_of(policy: Policy) -> str:
-    """The stored form: JSON of what differs from the defaults."""
+    """Return the stored form of a policy: JSON of the fields that differ from their defaults."""
     return encode({name: value for name, value in policy._asdict().items() if value != getattr(_DEFAULT, name)})
 
 
 @lru_cache(maxsize=1_024)
 @reads_stored
 def parse_policy(text: str) -> Policy:
-    """The policy that `text_of` wrote."""
+    """Return the policy that `text_of` has stored."""
     if text == _DEFAULT_TEXT:
         return _DEFAULT
-    told = decode(text)
-    return Policy(**{**told, "starters": tuple(told.get("starters", ()))})
+    fields = decode(text)
+    return Policy(**{**fields, "starters": tuple(fields.get("starters", ()))})
 
 
 @lru_cache(maxsize=1_024)
 def with_starters(text: str, names: tuple[str, ...]) -> str:
-    """The stored options of a run that these people started too."""
+    """Return a stored policy with these people added at the front of its starters."""
     policy = parse_policy(text)
     starters = tuple(dict.fromkeys((*names, *policy.starters)))
     return text if starters == policy.starters else text_of(policy._replace(starters=starters))
 
 
 def with_quota(text: str, quota: Quota) -> str:
-    """The stored options of a run under another limit."""
+    """Return a stored policy with the numbers of another limit."""
     return text_of(parse_policy(text)._replace(**quota._asdict()))
 
 
 def with_timeout_of(text: str, other: str) -> str:
-    """The stored options of a run with as much time as another one had."""
+    """Return a stored policy with the timeout and the clock of the stored policy `other`."""
     source = parse_policy(other)
     return text_of(parse_policy(text)._replace(timeout_ms=source.timeout_ms, timeout_clock=source.timeout_clock))
 
 
 def with_longer_timeout(text: str, declared: Timeout | None) -> str:
-    """The stored options of a run with the timeout that its workflow declares now, as far as that gives it more time.
+    """Return a stored policy with the timeout that the workflow now declares, if that allows the run more time.
 
-    No timeout is the longest. The wall clock counts more than the active one, so a run never changes to it.
+    No timeout counts as the longest. The wall clock counts more time than the active clock, so a run never changes to
+    it.
     """
     policy = parse_policy(text)
     if declared is None:
@@ -147,21 +162,27 @@ def with_longer_timeout(text: str, declared: Timeout | None) -> str:
     return text_of(policy._replace(timeout_ms=declared.ms, timeout_clock=clock))
 
 
-def backoff_us(n: int, delay_ms: int, backoff: str, max_delay_ms: int | None, jitter: float, fraction: float) -> int:
-    """Microseconds before retry `n` (from 1); `fraction`, from 0 to 1, is the randomness that jitter uses."""
+def backoff_us(
+    retry_number: int, delay_ms: int, backoff: str, max_delay_ms: int | None, jitter: float, fraction: float
+) -> int:
+    """Return the delay in microseconds before a retry. The first has `retry_number` 1.
+
+    `fraction` is a random number from 0 to 1, which scales the jitter. The other arguments are the fields of `Retry`.
+    """
     if backoff == "linear":
-        delay = n * delay_ms
+        delay = retry_number * delay_ms
     elif backoff == "exponential":
         # 2**62 ms is far over every cap; a larger shift would only build huge numbers.
-        delay = delay_ms * 2 ** min(n - 1, 62)
+        delay = delay_ms * 2 ** min(retry_number - 1, 62)
     else:
         delay = delay_ms
     if max_delay_ms is not None:
         delay = min(delay, max_delay_ms)
+    # Ten years is the longest duration that is allowed anywhere.
     delay = min(delay, 10 * 365 * 86_400_000)
     return int((delay + delay * jitter * fraction) * 1_000)
 
 
-def step_backoff_us(retry: Retry, n: int, fraction: float) -> int:
-    """Microseconds before retry `n` of a step."""
-    return backoff_us(n, retry.delay_ms, retry.backoff, retry.max_delay_ms, retry.jitter, fraction)
+def step_backoff_us(retry: Retry, retry_number: int, fraction: float) -> int:
+    """Return the delay in microseconds before a retry of a step; see `backoff_us`."""
+    return backoff_us(retry_number, retry.delay_ms, retry.backoff, retry.max_delay_ms, retry.jitter, fraction)

@@ -1,6 +1,11 @@
-"""What a run spends: the total beside its stored options, its budget, and what people add to that.
+"""What a run has spent, its budget, and what people add to that budget.
 
-Money is counted in billionths of a US dollar, so that sums are exact.
+Steps report their cost in ``step.spent`` events. The totals are stored in the run's `Policy`, and each amount is passed
+up to the parent, so a total includes all descendants. When a budget is used up, the run is held by an input request
+that asks how much to add.
+
+A policy counts money in billionths of a US dollar (`PARTS` to the dollar), so that sums are exact. Events and the
+records in this module use dollars.
 """
 
 from __future__ import annotations
@@ -17,15 +22,15 @@ from osprotocol._values.json import decode, reads_stored
 from osprotocol.protocol.budget import PARTS, spent_text
 
 SPENT: Final = "step.spent"
-"""Type of the event that tells what a try of a step has spent. Each one counts, whatever became of the try."""
+"""The type of the event that records what a try of a step has spent. It counts whatever became of the try."""
 CHILD_SPENT: Final = "child.spent"
 REASON: Final = "budget"
-"""What the payload of the question for more says it is about."""
+"""The ``reason`` in the payload of a request for more budget."""
 _TYPE = attrgetter("type")
 
 
 class Account(NamedTuple):
-    """What a run has spent, and may spend with what people added, in US dollars and tokens."""
+    """What a run has spent, and its budget with what people have added, in US dollars and tokens. None is no limit."""
 
     usd: float
     tokens: int
@@ -34,19 +39,19 @@ class Account(NamedTuple):
 
     @property
     def is_empty(self) -> bool:
-        """Nothing was spent, and there is no budget."""
+        """Whether the run has spent nothing and has no budget."""
         return not (self.usd or self.tokens) and self.budget_usd is self.budget_tokens is None
 
 
 class UsedUp(NamedTuple):
-    """A budget that is spent.
+    """A budget that is used up.
 
     Attributes:
-        run_id: whose budget it is.
+        run_id: the run whose budget it is.
         unit: ``usd`` or ``tokens``.
-        more: what to propose, so that the run can continue: the first budget once more, or several times that.
-        text: what was spent of it, for people.
-        is_final: a person has said that it stays as it is.
+        more: the increase to propose: the smallest multiple of the original budget that lets the run continue.
+        text: a description of the spending, for people.
+        is_final: a person has decided that nothing more is added.
     """
 
     run_id: str
@@ -57,13 +62,13 @@ class UsedUp(NamedTuple):
 
 
 def amounts(usd: int, tokens: int) -> dict[str, float]:
-    """What an event tells of something spent."""
+    """Return the data of an event about spending. `usd` is in billionths of a dollar."""
     return {"usd": usd / PARTS, "tokens": tokens}
 
 
 @reads_stored
 def account_of(state: RunState) -> Account:
-    """How much the run has spent, and may spend."""
+    """Return what a run has spent, and what it may spend."""
     policy = parse_policy(state.policy)
     return Account(
         policy.spent_usd / PARTS,
@@ -74,43 +79,44 @@ def account_of(state: RunState) -> Account:
 
 
 def is_limited(policy: str) -> bool:
-    """Whether a budget says how much a run with these options may spend: its own, or that of a run above it."""
-    read = parse_policy(policy)
-    return read.shares_budget or read.budget_usd is not None or read.budget_tokens is not None
+    """Return whether a run with this stored policy is under a budget: its own, or that of an ancestor."""
+    parsed = parse_policy(policy)
+    return parsed.shares_budget or parsed.budget_usd is not None or parsed.budget_tokens is not None
 
 
 def used_up(state: RunState) -> UsedUp | None:
-    """The run's own budget, if it is spent."""
+    """Return the run's own budget if it is used up; otherwise None."""
     policy = parse_policy(state.policy)
     units = (
         ("usd", policy.budget_usd, policy.spent_usd - policy.added_usd, PARTS),
         ("tokens", policy.budget_tokens, policy.spent_tokens - policy.added_tokens, 1),
     )
-    for unit, budget, spent, size in units:
-        if budget is not None and spent >= budget:
-            more = budget * (spent // budget)
-            proposed = more // size if more % size == 0 else more / size
+    for unit, budget, net_spent, parts_per_unit in units:
+        if budget is not None and net_spent >= budget:
+            increase = budget * (net_spent // budget)
+            proposed = increase // parts_per_unit if increase % parts_per_unit == 0 else increase / parts_per_unit
             return UsedUp(state.id, unit, proposed, spent_text(*account_of(state)), policy.is_budget_final)
     return None
 
 
 def count(state: RunState, events: Sequence[Event]) -> Sequence[Followup]:
-    """Add what new events of a run say was spent to its total; gives what its parent is told."""
+    """Add the spending in new events to the run's total, in place. Return the follow-up for its parent, if any."""
     if SPENT not in map(_TYPE, events):
         return ()
     return _add(state, [decode(event.value) for event in events if event.type == SPENT])
 
 
 def count_child(transition: Transition, command: ChildSpent) -> None:
-    """What a child run spends counts for its parent too, and for those above."""
+    """Add what a child run has spent to its parent's total, and pass the amount on to the parent's parent."""
     if not transition.state.is_final:
         transition.emit(CHILD_SPENT, {"runId": command.child_id, **command.spent}, name=command.position)
         transition.followups = [*transition.followups, *_add(transition.state, [command.spent])]
 
 
 def _add(state: RunState, spent: Sequence[dict[str, Any]]) -> Sequence[Followup]:
+    """Add amounts to the run's total, in place. Return the follow-up that reports their sum to its parent, if any."""
     policy = parse_policy(state.policy)
-    usd, tokens = sum(round(one["usd"] * PARTS) for one in spent), sum(one["tokens"] for one in spent)
+    usd, tokens = sum(round(amount["usd"] * PARTS) for amount in spent), sum(amount["tokens"] for amount in spent)
     total = policy._replace(spent_usd=policy.spent_usd + usd, spent_tokens=policy.spent_tokens + tokens)
     state.policy = text_of(total)
     if state.parent is None:
@@ -119,14 +125,14 @@ def _add(state: RunState, spent: Sequence[dict[str, Any]]) -> Sequence[Followup]
 
 
 def is_for_budget(request: RequestState) -> bool:
-    """Whether a request asks how much more its run may spend."""
+    """Return whether a request asks how much more its run may spend."""
     if request.kind != "input" or request.position is not None or request.payload is None:
         return False
     return bool(decode(request.payload)["reason"] == REASON)
 
 
 def raise_budget(transition: Transition, request: RequestState, answer: float) -> None:
-    """Let the run spend that much more. With 0 its budget is final, and its next step gets an error."""
+    """Add the answer to the run's budget. An answer of 0 makes the budget final, and the next step gets an error."""
     policy = transition.policy
     if not answer:
         policy = policy._replace(is_budget_final=True)
@@ -137,25 +143,25 @@ def raise_budget(transition: Transition, request: RequestState, answer: float) -
     transition.set(policy=text_of(policy))
 
 
-def below(policy: str, parent: str) -> str:
-    """The options of a child run, which knows whether a budget above limits it."""
-    return text_of(parse_policy(policy)._replace(shares_budget=True)) if is_limited(parent) else policy
+def below(policy: str, parent_policy: str) -> str:
+    """Return the stored policy of a child run, marked as sharing a budget if the parent's policy is under one."""
+    return text_of(parse_policy(policy)._replace(shares_budget=True)) if is_limited(parent_policy) else policy
 
 
-def continued(policy: str, before: str) -> str:
-    """The options of a run that continues one with the options `before`, which are empty for a fork.
+def continued(policy: str, source_policy: str) -> str:
+    """Return the stored policy of a retry or fork, with the spending and the starters of its source.
 
-    What that one spent counts, and what people added to its budget. Whether more is added is asked again. Whoever
-    started that one started this one too.
+    What people have added to the budget is kept too, but a decision to add nothing more is not. For a fork, callers
+    pass ``"{}"`` as `source_policy`, so its spending starts at zero.
     """
-    old = parse_policy(before)
-    made = text_of(
+    source = parse_policy(source_policy)
+    text = text_of(
         parse_policy(policy)._replace(
-            spent_usd=old.spent_usd,
-            spent_tokens=old.spent_tokens,
-            added_usd=old.added_usd,
-            added_tokens=old.added_tokens,
+            spent_usd=source.spent_usd,
+            spent_tokens=source.spent_tokens,
+            added_usd=source.added_usd,
+            added_tokens=source.added_tokens,
             is_budget_final=False,
         )
     )
-    return with_starters(made, old.starters)
+    return with_starters(text, source.starters)

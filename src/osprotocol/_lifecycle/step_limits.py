@@ -1,4 +1,9 @@
-"""The limits of steps: what a try asks for, and the events of its wait. The engine has the queues."""
+"""The records and events of steps that have a concurrency or rate limit.
+
+Each try of such a step needs a slot, and waits in a queue until it gets one. There is one queue for each limit and key.
+`_engine/runs/step_queue.py` manages the queues; this module has the records that it shares with the runtime, and the
+handlers that journal a wait and its end.
+"""
 
 from __future__ import annotations
 
@@ -15,16 +20,18 @@ STEP_QUEUED: Final = "step.queued"
 STEP_WOKEN: Final = "step.woken"
 Reason = Literal["concurrency", "rate", "pause"]
 SlotKey = tuple[int, int, int]
-"""The run, the epoch and the number of a slot."""
+"""The key of the run, the epoch of its claim, and the number of the slot."""
 DIGEST_CHARACTERS: Final = 20
+"""The length of a key's digest in the name of a queue."""
 
 
 class LimitedCall(NamedTuple):
     """A call of a step under a limit.
 
     Attributes:
+        step: the name of the step.
         limit: the name of the limit.
-        line: see `line_of`.
+        line: the name of its queue, from `line_of`.
     """
 
     position: str
@@ -35,7 +42,13 @@ class LimitedCall(NamedTuple):
 
 
 class StepSlot(NamedTuple):
-    """The slot of one try. `number` counts in its worker, since a thread may outlast its try and the next."""
+    """The slot that one try holds.
+
+    Attributes:
+        run: the key of the run.
+        epoch: the epoch of the claim under which the try executes.
+        number: a counter of the worker. A thread may outlast its try and the next, so one call can hold several slots.
+    """
 
     run: int
     epoch: int
@@ -44,12 +57,15 @@ class StepSlot(NamedTuple):
 
     @property
     def key(self) -> SlotKey:
-        """What identifies its row."""
+        """The values that identify the slot's row."""
         return self.run, self.epoch, self.number
 
 
 class Declaration(NamedTuple):
-    """What code says about the limit of a step. A deploy may change it while tries wait."""
+    """The limit that a worker's code declares for a step. A deploy may change it while tries are waiting.
+
+    `has_key` says whether the limit has a ``key``, and so a separate queue for each value of that key.
+    """
 
     step: str
     limit: str
@@ -58,13 +74,13 @@ class Declaration(NamedTuple):
 
 
 def line_of(limit: str, key: str | None) -> str:
-    """Return the name of the queue of a limit and key. It has only a digest of the key, which may be a secret."""
+    """Return the name of the queue for a limit and key. The key may be a secret, so the name has only its digest."""
     key_digest = None if key is None else digest(key.encode(errors="surrogatepass"))[:DIGEST_CHARACTERS]
     return encode(["step", limit, key_digest])
 
 
 def reason_to_wait(quota: Quota, taken: int, *, is_paused: bool) -> Reason:
-    """Return why tries wait for a limit, of whose slots `taken` are in use or reserved."""
+    """Return why tries have to wait for a limit, given that `taken` of its slots are in use or reserved."""
     if is_paused:
         return "pause"
     is_full = quota.runs is not None and taken >= quota.runs
@@ -72,7 +88,7 @@ def reason_to_wait(quota: Quota, taken: int, *, is_paused: bool) -> Reason:
 
 
 def queue_step(transition: Transition, command: QueueStep) -> None:
-    """Record that a try waits, and keep away the workers that would not let it."""
+    """Record that a try waits for its limit, and keep away older workers, which would execute the step at once."""
     transition.fence(command.epoch)
     transition.require_format(STEP_LIMITS)
     facts = {"limit": command.limit, "reason": command.reason}
@@ -82,6 +98,6 @@ def queue_step(transition: Transition, command: QueueStep) -> None:
 
 
 def wake_step(transition: Transition, command: WakeStep) -> None:
-    """Let the run's code ask for the limit again."""
+    """Wake the run, so that its step asks for a slot again."""
     if not transition.state.is_final:
         transition.wake(transition.emit(STEP_WOKEN, None, command.position, command.step))

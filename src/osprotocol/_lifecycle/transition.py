@@ -106,7 +106,10 @@ class Transition:
         self.followups = [*self.followups, Followup(target, command)]
 
     def put(self, request: RequestState) -> None:
-        """Store a request's new state. A closed one stays loaded for its waiter until another request changes."""
+        """Store a new or changed request.
+
+        A closed request stays in `state.requests`, for the code that waits for it, until another request changes.
+        """
         self.requests = [changed for changed in self.requests if changed.key != request.key] + [request]
         others = [loaded for loaded in self.state.requests if loaded.is_open and loaded.key != request.key]
         self.set(requests=(*others, request), open_requests=len(others) + request.is_open)

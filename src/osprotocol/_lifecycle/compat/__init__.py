@@ -1,1 +1,1 @@
-"""What only the requests of earlier releases need."""
+"""Code that is needed only for the requests that earlier releases stored."""
