@@ -1,6 +1,12 @@
 """Who may answer a request, and on whose behalf. Votes, inputs, the inbox and every button use `voter_slot_of`.
 
-Each person answers at most once, and each approver's voter slot counts once, whoever fills it.
+A *voter slot* is one approver's right to give one answer. The approver can use it, or someone else can for them: a
+*delegate* (chosen for this request), a *deputy* (who covers an absent user), or a person to whom an admin has
+*reassigned* it. Each person answers at most once, and each slot counts once, whoever uses it. A *starter* is someone
+who started, retried or forked the run.
+
+Names are compared in three forms: `identity` for stored data, `name_key`, which also ignores invisible characters, and
+`Eligibility.key`, which also maps an account's address to its user.
 """
 
 from __future__ import annotations
@@ -32,7 +38,7 @@ class _NameCache(dict[str, str]):
         normalized = self._normalize(name)
         if len(self) >= _MAX_CACHED_NAMES:
             self.clear()
-        if len(name) <= limits.NAME_CHARACTERS:  # a sign-in attempt may send text of any length
+        if len(name) <= limits.NAME_CHARACTERS:  # A sign-in attempt may send text of any length.
             self[name] = normalized
         return normalized
 
@@ -63,18 +69,21 @@ class DenialReason(Enum):
 
 
 class Eligibility(NamedTuple):
-    """What the user directory knows about a person who answers and those they represent. Names are `key` values.
+    """What the user directory knows about a person who answers, and about the people whom they may represent.
+
+    The store looks this up and passes it in, since `decide` does no I/O. All names are `key` values.
 
     Attributes:
         memberships: (person, group) pairs, for this person and for those who delegated to them.
-        deputy_for: absent users who have this person as their deputy.
-        disabled: those who may no longer answer, so that nobody may on their behalf either.
-        no_self_approval: those who may not approve a run that they started, unless the request names them.
+        deputy_for: the absent users who have this person as their deputy.
+        disabled: the users who may no longer answer, so that nobody may answer on their behalf either.
+        no_self_approval: the users who may not approve a run that they started, unless the request names them.
         is_at_user: this person is a user whose name begins with ``@``, which the first release allowed.
         aliases: (account address, user name) pairs.
-        denials: those who cannot answer even with direct access to the database, each with the denial reason.
+        denials: the users who cannot answer even with direct access to the database, each with the reason.
         is_alone: nobody else could approve this person's edit.
-        other_addresses: (address, user name) pairs that exclude the user, even if the address is now another's.
+        other_addresses: (address, user name) pairs. Excluding the address excludes the user, even if the address now
+            belongs to someone else.
     """
 
     memberships: frozenset[tuple[str, str]] = frozenset()
@@ -96,7 +105,7 @@ class Eligibility(NamedTuple):
         return spelled
 
     def meant_by(self, names: Collection[str]) -> set[str]:
-        """Return the keys of all whom these names may mean. Use it to exclude people, never to admit them."""
+        """Return the keys of everyone whom these names may refer to. Use the result only to exclude people."""
         people = set(map(self.key, names))
         for address, user in self.other_addresses:
             if address in map(name_key, names):
@@ -105,12 +114,12 @@ class Eligibility(NamedTuple):
 
 
 class VoterSlot(NamedTuple):
-    """A voter slot: the right to give one of a request's answers.
+    """The right to give one of a request's answers.
 
     Attributes:
         name: the owner of the slot.
-        group: the group that grants it, as spelled in the approvers; None if no group does.
-        is_alias: it is the voter's own, but the approvers list them by another name, such as their account address.
+        group: the group that grants the slot, as spelled in the approvers; None if no group does.
+        is_alias: the slot is the voter's own, but the approvers list the voter by another name, such as an address.
     """
 
     name: str
@@ -123,7 +132,12 @@ class VoterSlot(NamedTuple):
 
 
 class _VoterSlots:
-    """The voter slots of one request, for the people that a `Eligibility` describes."""
+    """The voter slots of one request, for the people whom an `Eligibility` describes.
+
+    Attributes:
+        answers: the request's responses so far.
+        reassigned: the entries of `Rules.handed` that are reassignments.
+    """
 
     def __init__(self, request: RequestState, eligibility: Eligibility) -> None:
         self._request, self._eligibility, self._key = request, eligibility, eligibility.key
@@ -131,18 +145,23 @@ class _VoterSlots:
         self.answers: list[dict[str, Any]] = decode(request.responses)
         self._approvers: list[str] = decode(request.approvers)
         self.names_by_person: dict[str, dict[str, str]] = {}
-        """By person: their spellings among the approvers, keyed by `identity`. Usually there is one."""
+        """For each named approver's key, their spellings among the approvers, by `identity`. Usually there is one."""
         for name in self._approvers:
             if request.at_sign != "group" or not is_group(name):
                 self.names_by_person.setdefault(self._key(name), {})[identity(name)] = name
-        self.reassigned = [one for one in self.rules.handed if one.reassigned]
+        self.reassigned = [delegation for delegation in self.rules.handed if delegation.reassigned]
 
     def own(self, person: str, *, to_reassign: bool = False) -> VoterSlot | DenialReason:
-        """Return a person's own slot, unless an admin reassigned it; otherwise the denial reason."""
-        owner, reassigned_away = self._key(person), {identity(one.by) for one in self.reassigned}
+        """Return a person's own slot, or the reason why they cannot use it, such as that an admin has reassigned it.
+
+        With `to_reassign`, an admin is about to move the slot, so each name of a person who is listed twice counts
+        separately.
+        """
+        owner, reassigned_away = self._key(person), {identity(reassignment.by) for reassignment in self.reassigned}
         names = self.names_by_person.get(owner)
         if names is None:
             return DenialReason.REASSIGNED if owner in map(self._key, reassigned_away) else self.by_name(person)
+        # Prefer the spelling under which the person answers.
         remaining = sorted(names.keys() - reassigned_away, key=lambda name: (name != identity(person), name))
         slots = [self.by_name(names[name], is_reassigned=to_reassign) for name in remaining]
         return next(
@@ -150,7 +169,10 @@ class _VoterSlots:
         )
 
     def by_name(self, name: str, *, is_reassigned: bool = False) -> VoterSlot | DenialReason:
-        """Return the slot with this name, or the reason why nobody may answer from it."""
+        """Return the slot that belongs to a name, or the reason why nobody may answer from that slot.
+
+        `is_reassigned` says that the slot is being used by, or moved to, a person whom an admin has chosen.
+        """
         key, rules, eligibility = self._key, self.rules, self._eligibility
         owner = key(name)
         if rules.not_by and owner in eligibility.meant_by(rules.not_by):
@@ -174,58 +196,90 @@ class _VoterSlots:
         return DenialReason.NOT_NAMED
 
     def _is_taken(self, name: str, is_reassigned: bool) -> bool:
-        """Return whether a slot is used. A person listed twice answers once, unless an admin reassigns one name."""
+        """Return whether a slot has been used.
+
+        A person who is listed under two names answers once, unless an admin reassigns one of the names. That name then
+        has a slot of its own.
+        """
         if not self.answers:
             return False
         owner = self._key(name)
-        used = {identity(one) for one in map(slot_owner, self.answers) if self._key(one) == owner}
+        used_names = {
+            identity(slot_name) for slot_name in map(slot_owner, self.answers) if self._key(slot_name) == owner
+        }
         if len(self.names_by_person.get(owner, ())) < 2:
-            return bool(used)
-        return identity(name) in used if is_reassigned else bool(used - {identity(one.by) for one in self.reassigned})
+            return bool(used_names)
+        return (
+            identity(name) in used_names
+            if is_reassigned
+            else bool(used_names - {identity(reassignment.by) for reassignment in self.reassigned})
+        )
 
     def reassigned_to(self, person: str) -> list[VoterSlot | DenialReason]:
-        """Return the slots that an admin reassigned to a person."""
-        theirs = (one.by for one in self.reassigned if self._key(one.to) == self._key(person))
-        return [self.by_name(name, is_reassigned=True) for name in theirs]
+        """Return each slot that an admin has reassigned to a person, or the reason why that slot cannot be used."""
+        slot_names = (
+            reassignment.by for reassignment in self.reassigned if self._key(reassignment.to) == self._key(person)
+        )
+        return [self.by_name(name, is_reassigned=True) for name in slot_names]
 
 
 @reads_stored
 def voter_slot_of(request: RequestState, person: str, eligibility: Eligibility) -> VoterSlot | DenialReason:
-    """Return the slot from which a person may answer a request now, or the denial reason."""
-    voter_slots, me = _VoterSlots(request, eligibility), eligibility.key(person)
-    if voter_slots.answers and me in eligibility.meant_by([answer["by"] for answer in voter_slots.answers]):
+    """Return the slot from which a person may answer a request now, or the reason why they may not.
+
+    The person's own slot comes first, then slots that were reassigned to them, then those of people who delegated to
+    them, and then those of absent users whose deputy they are.
+    """
+    voter_slots, person_key = _VoterSlots(request, eligibility), eligibility.key(person)
+    if voter_slots.answers and person_key in eligibility.meant_by([answer["by"] for answer in voter_slots.answers]):
         return DenialReason.ANSWERED
-    if request.kind != "attention" and me in (barred := dict(eligibility.denials)):
-        return barred[me]
-    own = voter_slots.own(person)
-    if isinstance(own, VoterSlot):
-        return own._replace(is_alias=identity(own.name) != identity(person))
-    if own not in (DenialReason.NOT_NAMED, DenialReason.REASSIGNED):
-        return own
-    if own is DenialReason.REASSIGNED and (denial := voter_slots.by_name(person)) in (
+    if request.kind != "attention" and person_key in (denial_by_person := dict(eligibility.denials)):
+        return denial_by_person[person_key]
+    own_slot = voter_slots.own(person)
+    if isinstance(own_slot, VoterSlot):
+        return own_slot._replace(is_alias=identity(own_slot.name) != identity(person))
+    # Only a person who merely has no slot may use someone else's. An excluded person may not.
+    if own_slot not in (DenialReason.NOT_NAMED, DenialReason.REASSIGNED):
+        return own_slot
+    # A reassignment of their own slot must not hide that the person is excluded.
+    if own_slot is DenialReason.REASSIGNED and (denial := voter_slots.by_name(person)) in (
         DenialReason.NOT_BY,
         DenialReason.FOUR_EYES,
         DenialReason.OWN_RUN,
     ):
         return denial
-    delegators = [one.by for one in voter_slots.rules.handed if not one.reassigned and eligibility.key(one.to) == me]
-    covered = [owner for owner in voter_slots.names_by_person if owner in eligibility.deputy_for]
-    others = [
-        voter_slots.own(name) for name in (*delegators, *covered) if eligibility.key(name) not in eligibility.disabled
+    delegators = [
+        delegation.by
+        for delegation in voter_slots.rules.handed
+        if not delegation.reassigned and eligibility.key(delegation.to) == person_key
     ]
-    return next((slot for slot in (*voter_slots.reassigned_to(person), *others) if isinstance(slot, VoterSlot)), own)
+    absent_approvers = [owner for owner in voter_slots.names_by_person if owner in eligibility.deputy_for]
+    represented_slots = [
+        voter_slots.own(name)
+        for name in (*delegators, *absent_approvers)
+        if eligibility.key(name) not in eligibility.disabled
+    ]
+    return next(
+        (slot for slot in (*voter_slots.reassigned_to(person), *represented_slots) if isinstance(slot, VoterSlot)),
+        own_slot,
+    )
 
 
 @reads_stored
 def voter_slot_to_reassign(request: RequestState, person: str, eligibility: Eligibility) -> VoterSlot | DenialReason:
-    """Return a person's unused slot, now or after escalation, even if they can no longer answer themselves."""
+    """Return the unused slot that a person has now or after escalation, or the reason why they have none.
+
+    The person need not be able to answer any more: an admin can reassign the slot of a disabled user.
+    """
     voter_slots = _VoterSlots(with_later_approvers(request), eligibility)
-    own = voter_slots.own(person, to_reassign=True)
-    if own is DenialReason.TAKEN and any(
+    own_slot = voter_slots.own(person, to_reassign=True)
+    if own_slot is DenialReason.TAKEN and any(
         eligibility.key(answer["by"]) == eligibility.key(person) for answer in voter_slots.answers
     ):
         return DenialReason.ANSWERED
-    return next((slot for slot in (own, *voter_slots.reassigned_to(person)) if isinstance(slot, VoterSlot)), own)
+    return next(
+        (slot for slot in (own_slot, *voter_slots.reassigned_to(person)) if isinstance(slot, VoterSlot)), own_slot
+    )
 
 
 def with_later_approvers(request: RequestState) -> RequestState:
@@ -240,7 +294,8 @@ def required_approvals_of(request: RequestState) -> int:
     """Return how many approvals are needed. With four eyes, an edited payload needs a second person."""
     if request.required > 1 or request.kind != "approval" or request.answer is None:
         return request.required
-    was_approved_alone = request.status == "approved" and len(decode(request.responses)) == 1  # in an earlier release
+    # An earlier release let the editor approve alone, and such a request keeps its count.
+    was_approved_alone = request.status == "approved" and len(decode(request.responses)) == 1
     return 2 if parse_rules(request.rules).four_eyes and not was_approved_alone else 1
 
 
@@ -255,13 +310,13 @@ def is_group(name: str) -> bool:
 
 
 def slot_owner(answer: Mapping[str, Any]) -> str:
-    """Return whose answer it is: the person it was given for, or else the person who gave it."""
+    """Return whose slot a stored answer has used: the person on whose behalf it was given, or else its author."""
     owner: str = answer.get("onBehalfOf") or answer["by"]
     return owner
 
 
 def max_approvals_of(approvers: Sequence[str], excluded: Iterable[str], people: Iterable[str] = ()) -> int | None:
-    """Return how many people can approve at most; None if there is no bound, because anyone or a group may.
+    """Return how many people can approve at most; None if there is no bound, because anyone or a group may approve.
 
     `people` are names that are known not to be groups, even if they begin with ``@``.
     """
@@ -279,10 +334,11 @@ def check_quorum(approvers: Sequence[str], required: int, excluded: Sequence[str
     max_approvals = max_approvals_of(approvers, excluded)
     if max_approvals is not None and required > max_approvals:
         people = set(map(identity, approvers))
-        without = sorted({name for name in excluded if identity(name) in people})
-        whom = f", without {', '.join(without)}" if without else ""
+        excluded_approvers = sorted({name for name in excluded if identity(name) in people})
+        exclusion_note = f", without {', '.join(excluded_approvers)}" if excluded_approvers else ""
         raise InvalidOptionError(
-            "ApprovalConfig.required_approvals", f"must be at most {max_approvals}, the number of approvers{whom}"
+            "ApprovalConfig.required_approvals",
+            f"must be at most {max_approvals}, the number of approvers{exclusion_note}",
         )
 
 
@@ -294,15 +350,17 @@ def verdict_of(
     excluded: Iterable[str] = (),
     at_sign: str = "group",
 ) -> str | None:
-    """Return the result of the votes: ``approved``, ``rejected``, or None while undecided.
+    """Return the result of the votes: ``approved``, ``rejected``, or None while the request is undecided.
+
+    A request is also rejected once too few approvers are left to reach `required`.
 
     Args:
-        votes: only those of approvers count, and none that involves an excluded person.
-        approvers: including those who may vote only after escalation.
-        required: the number of approvals that approves.
-        threshold: the number of rejections that rejects.
+        votes: the stored responses. Only those of approvers count, and none that involves an excluded person.
+        approvers: all approvers, including those who may vote only after escalation.
+        required: how many approvals approve the request.
+        threshold: how many rejections reject it.
         excluded: people who may not vote, directly or through a delegate.
-        at_sign: the request's `at_sign`.
+        at_sign: `RequestState.at_sign`, which says whether a name that begins with ``@`` is a group.
     """
     excluded = tuple(excluded)
     counted = [vote["approved"] for vote in votes if is_from(vote, approvers) and not involves(vote, excluded)]
@@ -310,6 +368,7 @@ def verdict_of(
     rejections = len(counted) - approvals
     if approvals >= required:
         return "approved"
+    # A name that has voted other than through a group is a person, even if it begins with "@".
     people = approvers if at_sign == "person" else [slot_owner(vote) for vote in votes if not vote.get("group")]
     max_approvals = max_approvals_of(approvers, excluded, people)
     return (

@@ -1,4 +1,8 @@
-"""The rules of a request beside its approvers: who may not answer, who answers for whom, and who may as well later."""
+"""The rules of a request beyond its list of approvers: exclusions, delegations, escalation and reminders.
+
+They are stored in the column `RequestState.rules`, as JSON of the fields that differ from their defaults. Workers of
+earlier releases reject keys that they do not know, so adding a field breaks them. `eligibility.py` applies the rules.
+"""
 
 from __future__ import annotations
 
@@ -9,13 +13,13 @@ from osprotocol._values.json import decode, encode, reads_stored
 
 
 class Handed(NamedTuple):
-    """One person's answer, handed on to another.
+    """A delegation or a reassignment: one person's right to answer, passed to another person.
 
     Attributes:
-        by: whose answer it is.
-        to: who may give it in their place.
-        reason: why.
-        reassigned: an admin did it. Then `by` can no longer answer, and it holds although `by` is disabled.
+        by: the person whose right it is.
+        to: the person who may answer on their behalf.
+        reason: the explanation that was given, if any.
+        reassigned: an admin moved the right. Then `by` can no longer answer, and `to` can even if `by` is disabled.
     """
 
     by: str
@@ -25,16 +29,17 @@ class Handed(NamedTuple):
 
 
 class Rules(NamedTuple):
-    """Names are as people wrote them.
+    """The rules of one request. Names are spelled as people wrote them, and are not normalized.
 
     Attributes:
-        not_by: who may not answer, nor anybody for them.
-        four_eyes: this holds for the `starters` too.
-        starters: who started, retried or forked the run, or one from which it comes.
-        escalate_to: who may answer as well from `escalate_at` on, in microseconds.
-        escalated: they are among the approvers now.
-        handed: who handed their answer on.
-        remind_ms: how often those are notified again who have not answered.
+        not_by: people who may not answer, and on whose behalf nobody may answer.
+        four_eyes: the `starters` are excluded in the same way.
+        starters: who started, retried or forked the run, or a run from which it was made.
+        escalate_to: who may also answer from `escalate_at` on.
+        escalate_at: the instant of the escalation, in microseconds.
+        escalated: `escalate_to` has been added to the request's approvers.
+        handed: the delegations and reassignments.
+        remind_ms: the interval at which people who have not answered are notified again.
     """
 
     not_by: tuple[str, ...] = ()
@@ -48,44 +53,48 @@ class Rules(NamedTuple):
 
     @property
     def excluded(self) -> tuple[str, ...]:
-        """Who may not answer, whatever else is so."""
+        """The people who may not answer, even if they are approvers."""
         return (*self.not_by, *(self.starters if self.four_eyes else ()))
 
 
 _DEFAULT = Rules()
 _DEFAULT_TEXT = "{}"
 _REASSIGNED = "\n"
-"""Ends the stored `Handed.by` of a reassignment; nobody can act under such a name.
+"""Appended to the stored `Handed.by` to mark a reassignment. Nobody can act under such a name.
 
-Workers of 62416b8 reject further fields, and ignore this character when they compare names.
+A separate field is not possible: workers of release 62416b8 reject further fields, but ignore this character when they
+compare names.
 """
 
 
 def text_of(rules: Rules) -> str:
-    """The stored form: JSON of what differs from the defaults."""
-    told = {name: value for name, value in rules._asdict().items() if value != getattr(_DEFAULT, name)}
+    """Return the stored form of the rules: JSON of the fields that differ from their defaults."""
+    fields = {name: value for name, value in rules._asdict().items() if value != getattr(_DEFAULT, name)}
     if rules.handed:
-        told["handed"] = [(one.by + _REASSIGNED * one.reassigned, one.to, one.reason) for one in rules.handed]
-    return encode(told) if told else _DEFAULT_TEXT
+        fields["handed"] = [
+            (delegation.by + _REASSIGNED * delegation.reassigned, delegation.to, delegation.reason)
+            for delegation in rules.handed
+        ]
+    return encode(fields) if fields else _DEFAULT_TEXT
 
 
 @lru_cache(maxsize=1_024)
 @reads_stored
 def parse_rules(text: str) -> Rules:
-    """The rules that `text_of` wrote."""
+    """Return the rules that `text_of` has stored."""
     if text == _DEFAULT_TEXT:
         return _DEFAULT
-    told: dict[str, Any] = {
+    fields: dict[str, Any] = {
         name: tuple(value) if isinstance(value, list) else value for name, value in decode(text).items()
     }
-    told["handed"] = tuple(
+    fields["handed"] = tuple(
         Handed(by.removesuffix(_REASSIGNED), to, reason, by.endswith(_REASSIGNED))
-        for by, to, reason in told.get("handed", ())
+        for by, to, reason in fields.get("handed", ())
     )
-    return Rules(**told)
+    return Rules(**fields)
 
 
 def escalates_at(text: str) -> int | None:
-    """When further people may answer, if they may not yet."""
+    """Return when a request with these stored rules is escalated; None if it never is, or already has been."""
     rules = parse_rules(text)
     return None if rules.escalated else rules.escalate_at

@@ -1,4 +1,12 @@
-"""Votes, answers, delegation and expiry of requests. Each person has one vote; the first commit decides."""
+"""The handlers that answer, delegate, escalate, expire and reopen requests.
+
+Each person has one vote, and of two concurrent answers the first to commit wins. Most handlers begin with
+`_ready_to_answer`, and check the person's *voter slot*, their right to give one answer (see `eligibility.py`). `close`
+then wakes the run. The reply of these commands is the request's new state.
+
+A *gate* is a request that was opened from outside the run's code. An *attention request* asks an operator about a
+problem. An *interrupt* is an input request from a graph that also accepts approve and reject.
+"""
 
 from __future__ import annotations
 
@@ -64,6 +72,7 @@ from osprotocol.errors import (
 )
 
 DECIDED_BY_PEOPLE = ("approved", "rejected", "answered")
+"""The statuses of a request that an answer has closed, as opposed to an expiry or a cancel."""
 _Answer = Vote | Respond | Delegate | Reassign | Deliver
 
 
@@ -90,27 +99,32 @@ def check_not_group(name: str) -> None:
 
 
 def decided_by(status: str, answered: Sequence[str]) -> str | None:
-    """Return who decided a request, given who answered it; None if it expired or was cancelled."""
+    """Return who decided a request: the last of the people in `answered`. None if it expired or was cancelled."""
     return answered[-1] if answered and status in DECIDED_BY_PEOPLE else None
 
 
 def check_not_decided(run_id: str, is_final: bool, request_id: str, status: str, answered: Sequence[str]) -> None:
-    """Report who decided first, when an answer finds no open request of its kind. Takes the latest such request.
+    """Report who decided first, for an answer that finds no open request of its kind.
+
+    Pass the id and the status of the latest request of that kind, and the people who `answered` it. `is_final` says
+    whether the run has ended.
 
     Raises:
-        RequestClosedError: it is closed, unless the end of the run closed it: the caller reports that instead.
+        RequestClosedError: the request is closed. If the end of the run cancelled it, nothing is raised, and the caller
+            reports that end instead.
     """
     if status != "open" and not (is_final and status == "cancelled"):
         raise RequestClosedError(run_id, request_id, status, decided_by(status, answered))
 
 
 def ambiguity(run_id: str, candidates: Sequence[AnyRequest], kinds: tuple[str, ...]) -> AmbiguousRequestError:
-    """Return the error for an answer for these kinds that may mean several requests."""
+    """Return the error for an answer that names no request, and may be meant for any of several `candidates`."""
     kind = kinds[0] if candidates[0].kind in kinds else candidates[0].kind
     return AmbiguousRequestError(run_id, "", kind, tuple(request.id for request in candidates))
 
 
 def _find_request(transition: Transition, request_id: str | None, kinds: tuple[str, ...]) -> RequestState:
+    """Return the request with this id, or without an id the only open request. It must count as one of the `kinds`."""
     state, kind = transition.state, kinds[0]
     if request_id is None:
         candidates = open_requests_for(state.requests, kinds)
@@ -132,7 +146,15 @@ def _find_request(transition: Transition, request_id: str | None, kinds: tuple[s
 def _ready_to_answer(
     transition: Transition, command: _Answer, kinds: tuple[str, ...], seen: str | None = None
 ) -> tuple[RequestState, str] | None:
-    """Return the request and the person's key; None if the answer is too late, which sets `transition.error`."""
+    """Find the request that a command is for, check that it can be answered, and return it with the actor's key.
+
+    A closed approval is returned too if the actor has voted on it, so that repeating a vote is harmless. If the
+    request's deadline has passed, it is expired here, `transition.error` is set, and None is returned.
+
+    Raises:
+        RequestClosedError: the request is closed.
+        StaleRequestError: `seen` is given, and is not the current version of the request.
+    """
     check_person(command.by)
     eligibility = Eligibility() if isinstance(command, Deliver) else command.eligibility
     person = eligibility.key(command.by)
@@ -154,11 +176,11 @@ def _ready_to_answer(
 
 
 def _voter_slot(transition: Transition, request: RequestState, command: Vote | Respond | Delegate) -> VoterSlot:
-    """Return the voter slot that the command's author answers from.
+    """Return the voter slot from which the command's actor answers.
 
     Raises:
-        NotAnApproverError: they have no slot.
-        InvalidNameError: the name is that of a group.
+        NotAnApproverError: the actor has no slot.
+        InvalidNameError: the actor's name is that of a group.
     """
     if request.at_sign == "group" and not command.eligibility.is_at_user:
         check_not_group(command.by)
@@ -172,60 +194,63 @@ def _voter_slot(transition: Transition, request: RequestState, command: Vote | R
 def _response_record(
     transition: Transition, slot: VoterSlot, by: str, approved: bool | None, reason: str | None
 ) -> dict[str, Any]:
-    """Return an answer in its stored form."""
+    """Return an entry for `RequestState.responses`. `approved` is None unless it is a vote on an approval."""
     record = {"by": by, "approved": approved, "reason": reason, "at": to_iso(transition.now)}
     record |= {} if identity(slot.name) == identity(by) else {"onBehalfOf": slot.name}
     return record if slot.group is None else {**record, "group": slot.group}
 
 
 def vote(transition: Transition, command: Vote) -> None:
-    found = _find_request(transition, command.request_id, ("approval",))
-    if found.kind == "input":
-        _vote_on_interrupt(transition, found, command)
+    """Apply a vote to an approval or an interrupt."""
+    request = _find_request(transition, command.request_id, ("approval",))
+    if request.kind == "input":
+        _vote_on_interrupt(transition, request, command)
     else:
-        _vote_on_approval(transition, found, command)
+        _vote_on_approval(transition, request, command)
 
 
-def _vote_on_interrupt(transition: Transition, found: RequestState, command: Vote) -> None:
-    """Answer with True or False. It is stored like any answer to an input, so workers of every release read it."""
+def _vote_on_interrupt(transition: Transition, interrupt: RequestState, command: Vote) -> None:
+    """Answer an interrupt with True or False, stored like any answer to an input so that every release can read it."""
     if command.value is not None:
         problem = "approve answers an interrupt with True, and takes no value; use respond for another answer"
-        raise InvalidAnswerError(transition.state.id, found.id, (("$", problem),))
+        raise InvalidAnswerError(transition.state.id, interrupt.id, (("$", problem),))
     answer = encode(command.approved)
     key = command.eligibility.key
-    has_answered = any(key(response["by"]) == key(command.by) for response in decode(found.responses))
-    if has_answered and found.answer == answer:
-        transition.reply = found
+    has_answered = any(key(response["by"]) == key(command.by) for response in decode(interrupt.responses))
+    # Repeating the same vote changes nothing.
+    if has_answered and interrupt.answer == answer:
+        transition.reply = interrupt
         return
     if _ready_to_answer(transition, command, ("approval",), command.seen) is None:
         return
-    request = escalate_if_due(transition, found)
+    request = escalate_if_due(transition, interrupt)
     slot = _voter_slot(transition, request, command)
     answer = _checked_answer(transition, request, request.schema or "{}", answer)
     response = _response_record(transition, slot, command.by, None, command.reason)
     _close_with_answer(transition, request, response, answer, {"reason": command.reason})
 
 
-def _vote_on_approval(transition: Transition, found: RequestState, command: Vote) -> None:
-    command = edits.with_current_fields(found, command)
-    version = edits.version_meant(found, command)
+def _vote_on_approval(transition: Transition, approval: RequestState, command: Vote) -> None:
+    """Record a vote, with its edit of the payload if it has one, and close the approval if the votes decide it."""
+    command = edits.with_current_fields(approval, command)
+    version = edits.version_meant(approval, command)
     ready = _ready_to_answer(transition, command, ("approval",), version)
     if ready is None:
         return
     request, person = ready
     if command.channel is not None and command.channel not in decode(request.channels):
         raise ChannelNotAllowedError(transition.state.id, request.id, command.channel)
-    value = None if command.value is None or edits.is_shown(request, command.value) else command.value
-    if value is None and _has_voted(transition, request, person, command):
+    edited_payload = None if command.value is None or edits.is_shown(request, command.value) else command.value
+    if edited_payload is None and _has_voted(transition, request, person, command):
         transition.reply = request
         return
     request = escalate_if_due(transition, request)
     # Votes on the payload before an edit do not count, and do not occupy a slot.
-    slot = _voter_slot(transition, request if value is None else request._replace(responses="[]"), command)
-    if value is not None:
-        request = _edit_payload(transition, request, command, value)
+    slot = _voter_slot(transition, request if edited_payload is None else request._replace(responses="[]"), command)
+    if edited_payload is not None:
+        request = _edit_payload(transition, request, command, edited_payload)
     response = _response_record(transition, slot, command.by, command.approved, command.reason)
-    responses = [*decode(request.responses), response if value is None else {**response, "changed": True}]
+    responses = [*decode(request.responses), response if edited_payload is None else {**response, "changed": True}]
     rules, vote_status = parse_rules(request.rules), "approved" if command.approved else "rejected"
     approvers = decode(request.approvers)
     approvers = [*approvers, *rules.escalate_to] if approvers else []
@@ -246,10 +271,12 @@ def _has_voted(transition: Transition, request: RequestState, person: str, comma
     """Return whether the person has already cast this same vote.
 
     Raises:
-        VoteConflictError: they cast the opposite vote.
+        VoteConflictError: the person has cast the opposite vote.
     """
     key = command.eligibility.key
-    previous = next((one["approved"] for one in decode(request.responses) if key(one["by"]) == person), None)
+    previous = next(
+        (response["approved"] for response in decode(request.responses) if key(response["by"]) == person), None
+    )
     if previous is not None and previous is not command.approved:
         raise VoteConflictError(transition.state.id, request.id, command.by, "approved" if previous else "rejected")
     return previous is not None
@@ -272,10 +299,18 @@ def _edit_payload(transition: Transition, request: RequestState, command: Vote, 
 
 
 def respond(transition: Transition, command: Respond) -> None:
+    """Close an input or an attention request with an answer."""
+    # A restored run has a hold beside its other requests, so the answer itself has to show which one is meant.
     if command.request_id is None and attention_for(transition.state, RESTORED):
-        asked = [one for one in transition.state.requests if one.is_open and one.kind in ("input", "attention")]
-        meant = meant_by(decode(command.answer), {one.id: decode(one.payload) for one in asked})
-        command = command._replace(request_id=meant[0] if len(meant) == 1 else None)
+        candidates = [
+            candidate
+            for candidate in transition.state.requests
+            if candidate.is_open and candidate.kind in ("input", "attention")
+        ]
+        request_ids = meant_by(
+            decode(command.answer), {candidate.id: decode(candidate.payload) for candidate in candidates}
+        )
+        command = command._replace(request_id=request_ids[0] if len(request_ids) == 1 else None)
     ready = _ready_to_answer(transition, command, ("input", "attention"), command.seen)
     if ready is None:
         return
@@ -291,21 +326,28 @@ def respond(transition: Transition, command: Respond) -> None:
     _close_with_answer(transition, request, _response_record(transition, slot, command.by, None, None), answer, {})
     if spending.is_for_budget(request):
         spending.raise_budget(transition, request, decode(command.answer))
+    # The person accepts that a changed call matches its record. With "alike", that covers all calls with the same edit.
     if request.kind == "attention" and _action(decode(command.answer)) == "accept":
         payload = decode(request.payload)
-        call, given = payload["accept"], decode(command.answer)
-        is_for_all = isinstance(given, dict) and given.get("alike") is True and "edit" in payload
+        call, decoded_answer = payload["accept"], decode(command.answer)
+        is_for_all = isinstance(decoded_answer, dict) and decoded_answer.get("alike") is True and "edit" in payload
         data = {"by": command.by, "edit": payload["edit"]} if is_for_all else {"by": command.by}
         transition.emit("record.accepted", data, payload["key"], call["name"], digest=call["digest"])
 
 
 def _checked_answer(transition: Transition, request: RequestState, schema_json: str, answer: str) -> str:
-    """Return the answer to store. If only durations such as ``"2h"`` keep it from fitting, they become ISO 8601."""
+    """Validate an answer against a JSON Schema, and return the text to store.
+
+    If the answer fails only because of durations such as ``"2h"``, they are rewritten in ISO 8601.
+
+    Raises:
+        InvalidAnswerError: the answer does not fit.
+    """
     # Workflow code always has a type, even if an earlier release stored its schema without marking that.
     strictness = Strictness.WHOLE if request.position is None else Strictness.TYPE
     value, schema = decode(answer), decode(schema_json)
     problems = problems_in(value, schema, strictness)
-    # A large answer is already stored under its digest.
+    # A large answer is already stored under its digest, so it cannot be rewritten.
     if problems and isinstance(schema, dict) and schema.get(FROM_TYPE) is True and not is_large(answer):
         value = with_iso_durations(value, schema)
         answer, problems = encode(value) + metadata_of(answer), problems_in(value, schema, strictness)
@@ -324,14 +366,14 @@ def deliver(transition: Transition, command: Deliver) -> None:
 
 
 def delegate(transition: Transition, command: Delegate) -> None:
-    """Let another person answer on an approver's behalf."""
+    """Let another person answer on an approver's behalf. This replaces the approver's earlier delegation, if any."""
     ready = _ready_to_answer(transition, command, ("approval", "input"))
     if ready is None:
         return
     request, person = ready
     check_person(command.to)
     run_id, key = transition.state.id, command.eligibility.key
-    to = key(command.to)
+    delegate_key = key(command.to)
     if request.at_sign != "person":
         check_not_group(command.to)
     if not request.is_open:
@@ -347,13 +389,17 @@ def delegate(transition: Transition, command: Delegate) -> None:
         why = f"answers for {slot.name}, and cannot hand that on"
         raise NotAnApproverError(run_id, request.id, command.by, approvers, why)
     rules = parse_rules(request.rules)
-    others = tuple(one for one in rules.handed if one.reassigned or key(one.by) != person)
-    without_delegation = request._replace(rules=text_of(rules._replace(handed=others)))
+    other_delegations = tuple(
+        delegation for delegation in rules.handed if delegation.reassigned or key(delegation.by) != person
+    )
+    # The delegate must be neither excluded nor able to answer already, since each person answers only once. Being
+    # somebody's deputy does not count here.
+    without_delegation = request._replace(rules=text_of(rules._replace(handed=other_delegations)))
     target_slot = voter_slot_of(without_delegation, command.to, command.eligibility._replace(deputy_for=frozenset()))
-    if target_slot is not DenialReason.NOT_NAMED or to == person:
+    if target_slot is not DenialReason.NOT_NAMED or delegate_key == person:
         why = target_slot.value if isinstance(target_slot, DenialReason) else "may answer this already"
-        raise InvalidOptionError("to", "must be another person" if to == person else f"{command.to} {why}")
-    delegations = (*others, Handed(command.by, command.to, command.reason))
+        raise InvalidOptionError("to", "must be another person" if delegate_key == person else f"{command.to} {why}")
+    delegations = (*other_delegations, Handed(command.by, command.to, command.reason))
     request = request._replace(rules=text_of(rules._replace(handed=delegations)))
     transition.put(request)
     data = {"requestId": request.id, "by": command.by, "to": command.to, "reason": command.reason}
@@ -378,8 +424,10 @@ def reassign(transition: Transition, command: Reassign) -> None:
         raise InvalidOptionError("to", f"request {request.id} names no approvers, so anyone may answer it already")
     request = escalate_if_due(transition, request)
     rules = parse_rules(request.rules)
+    # Repeating the same reassignment changes nothing.
     if any(
-        one.reassigned and (key(one.by), key(one.to)) == (key(command.old), key(command.to)) for one in rules.handed
+        delegation.reassigned and (key(delegation.by), key(delegation.to)) == (key(command.old), key(command.to))
+        for delegation in rules.handed
     ):
         transition.reply = request
         return
@@ -388,11 +436,15 @@ def reassign(transition: Transition, command: Reassign) -> None:
         why = "" if slot is DenialReason.NOT_NAMED else slot.value
         raise NotAnApproverError(transition.state.id, request.id, command.old, tuple(decode(request.approvers)), why)
 
-    def is_replaced(one: Handed) -> bool:
-        return identity(one.by) == identity(slot.name) if one.reassigned else key(one.by) == key(slot.name)
+    def is_replaced(delegation: Handed) -> bool:
+        return (
+            identity(delegation.by) == identity(slot.name)
+            if delegation.reassigned
+            else key(delegation.by) == key(slot.name)
+        )
 
-    delegations = tuple(one for one in rules.handed if not is_replaced(one))
-    if key(slot.name) != key(command.to):  # otherwise the slot returns to the approver whom the request names
+    delegations = tuple(delegation for delegation in rules.handed if not is_replaced(delegation))
+    if key(slot.name) != key(command.to):  # Otherwise the slot returns to the approver whom the request names.
         without_delegation = request._replace(rules=text_of(rules._replace(handed=delegations)))
         target_slot = voter_slot_of(
             without_delegation, command.to, command.eligibility._replace(deputy_for=frozenset())
@@ -415,19 +467,20 @@ def reassign(transition: Transition, command: Reassign) -> None:
 def add_starters(transition: Transition, command: AddStarters) -> None:
     """Add starters to the run and its children. Four-eyes requests exclude them, including those already open."""
     state = transition.state
-    new = tuple(name for name in command.names if name not in transition.policy.starters)
-    if not new or state.is_final:
+    new_starters = tuple(name for name in command.names if name not in transition.policy.starters)
+    if not new_starters or state.is_final:
         return
-    transition.set(policy=with_starters(state.policy, (*transition.policy.starters, *new)))
-    transition.emit("run.joined", {"by": list(new)})
+    transition.set(policy=with_starters(state.policy, (*transition.policy.starters, *new_starters)))
+    transition.emit("run.joined", {"by": list(new_starters)})
     for request in state.requests:
         if request.is_open and request.topic is None:
             rules = parse_rules(request.rules)._replace(starters=transition.policy.starters)
-            excluded = set(map(name_key, (*new, *command.aliases) if rules.four_eyes else ()))
+            # Votes that the new starters have cast, or that were cast on their behalf, no longer count.
+            excluded = set(map(name_key, (*new_starters, *command.aliases) if rules.four_eyes else ()))
             votes = [
-                one
-                for one in decode(request.responses)
-                if excluded.isdisjoint(map(name_key, (one["by"], slot_owner(one))))
+                response
+                for response in decode(request.responses)
+                if excluded.isdisjoint(map(name_key, (response["by"], slot_owner(response))))
             ]
             transition.put(request._replace(rules=text_of(rules), responses=encode(votes)))
     if state.children_moving or state.children_waiting:
@@ -437,9 +490,10 @@ def add_starters(transition: Transition, command: AddStarters) -> None:
 def _close_with_answer(
     transition: Transition, request: RequestState, response: dict[str, Any], answer: str, data: dict[str, Any]
 ) -> None:
-    whole = answer.data if type(answer) is Large else answer
-    if has_metadata(whole):
-        transition.require_format(format_of(whole, request.schema))
+    """Store an answer and close its request as ``answered``. `data` has further fields for the event."""
+    full_text = answer.data if type(answer) is Large else answer
+    if has_metadata(full_text):
+        transition.require_format(format_of(full_text, request.schema))
     if request.kind != "attention" and is_large(answer):
         answer = placeholder_for(answer.encode())
     request = request._replace(answer=answer, responses=encode([*decode(request.responses), response]))
@@ -447,7 +501,12 @@ def _close_with_answer(
 
 
 def _check_attention_answer(transition: Transition, request: RequestState, answer: Any) -> None:
-    if is_undo_request(request):  # no code receives the result of an undo, so a skip needs no value
+    """Check that an answer is one of the actions that an attention request offers: retry, skip or accept.
+
+    Raises:
+        InvalidAnswerError: it is another action, or a skip lacks the value to continue with.
+    """
+    if is_undo_request(request):  # No code receives the result of an undo, so a skip needs no value.
         if _action(answer) not in ("retry", "skip"):
             raise InvalidAnswerError(transition.state.id, request.id, (("$", 'must be "retry" or "skip"'),))
         return
@@ -458,11 +517,12 @@ def _check_attention_answer(transition: Transition, request: RequestState, answe
         allowed.append("accept")
     action = _action(answer)
     if action not in allowed or (action == "skip" and (not isinstance(answer, dict) or "value" not in answer)):
-        choices = " or ".join({"skip": '{"action": "skip", "value": ...}'}.get(one, f'"{one}"') for one in allowed)
+        choices = " or ".join({"skip": '{"action": "skip", "value": ...}'}.get(name, f'"{name}"') for name in allowed)
         raise InvalidAnswerError(transition.state.id, request.id, (("$", f"must be {choices}"),))
 
 
 def _action(answer: Any) -> Any:
+    """Return the action of an answer to an attention request, given as ``"retry"`` or as ``{"action": "retry"}``."""
     return answer.get("action") if isinstance(answer, dict) else answer
 
 
@@ -475,10 +535,17 @@ def reconsider(transition: Transition, command: Reconsider) -> None:
 
 
 def close(transition: Transition, request: RequestState, status: str, data: dict[str, Any]) -> None:
-    """Close a request, then wake its run or apply the gate's `on_reject`."""
+    """Close a request with a status, and let its run continue. `data` has the fields of the ``request.closed`` event.
+
+    A request from the code or an attention request wakes the run. A gate that was rejected, or expired without being
+    approved, cancels the run if its `on_reject` says so. Any other gate resumes the run's descendants, unless they have
+    another reason to stay paused.
+    """
     is_answer = transition.state.open_requests > 1 and status in DECIDED_BY_PEOPLE and request.topic is None
-    if is_answer and (restored := attention_for(transition.state, RESTORED)) and restored.key > request.key:
-        close(transition, restored, "cancelled", {"requestId": restored.id})  # the person was warned
+    if is_answer and (restore_hold := attention_for(transition.state, RESTORED)) and restore_hold.key > request.key:
+        # The request was open in the backup, and showed a warning about the restore. So answering it also lifts the
+        # restore's hold.
+        close(transition, restore_hold, "cancelled", {"requestId": restore_hold.id})
     request = request._replace(status=status, closed_at=transition.now)
     transition.put(request)
     number = transition.emit("request.closed", {**data, "outcome": status}, request.position, request.kind)
@@ -489,7 +556,7 @@ def close(transition: Transition, request: RequestState, status: str, data: dict
         transition.wake(number)
     elif request.kind == "attention":
         transition.set(deaths=0)
-        if transition.state.attempt:  # a pending run keeps waiting for its start
+        if transition.state.attempt:  # A pending run keeps waiting for its start.
             transition.wake(number)
     elif request.on_reject == "cancel" and (status == "rejected" or (status == "expired" and not request.auto_approve)):
         reason = data.get("reason") or ("a gate expired" if status == "expired" else "a gate was rejected")
@@ -505,9 +572,12 @@ def expire(transition: Transition, request: RequestState) -> None:
 
 
 def escalate_if_due(transition: Transition, request: RequestState) -> RequestState:
-    """Add the escalation approvers to an open request if that is due, even if no worker has fired its timer yet."""
-    escalation = escalates_at(request.rules) if request.is_open else None
-    if escalation is None or transition.now < escalation:
+    """Add the escalation approvers to an open request if that is due, and return the request as it then is.
+
+    Answers call this too, so that an escalation applies even if no worker has fired its timer yet.
+    """
+    escalate_at = escalates_at(request.rules) if request.is_open else None
+    if escalate_at is None or transition.now < escalate_at:
         return request
     rules = parse_rules(request.rules)
     request = request._replace(
@@ -521,9 +591,14 @@ def escalate_if_due(transition: Transition, request: RequestState) -> RequestSta
 
 
 def reject_answer(transition: Transition, command: RefuseAnswer) -> None:
+    """Reopen a request whose answer the worker cannot use, with the problem as its message.
+
+    The request gets a new revision, and loses its responses and any edit. It stays closed if the run is cancelling,
+    unless it is an attention request that the cleanup has opened.
+    """
     transition.fence(command.epoch)
     state = transition.state
-    request = next((known for known in state.requests if known.id == command.request_id), None)
+    request = next((loaded for loaded in state.requests if loaded.id == command.request_id), None)
     if request is None:
         raise RequestNotFoundError(state.id, command.request_id, "input")
     is_ended_by_cancel = state.cancel == "cancelling" and (
@@ -531,6 +606,7 @@ def reject_answer(transition: Transition, command: RefuseAnswer) -> None:
     )
     if request.status not in ("answered", "approved") or is_ended_by_cancel:
         return
+    # A cleanup has no deadline while a request is open.
     transition.set(cancel_deadline=None)
     problem = command.message[: limits.TEXT_CHARACTERS]
     request = edits.unchanged(request)._replace(
