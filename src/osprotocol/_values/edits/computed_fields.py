@@ -49,6 +49,7 @@ def without_stale(edited: Any, original: Any, schema: Mapping[str, Any]) -> Any:
         computed = computed_at(path)
         return {key: without_computed(part, (*path, key)) for key, part in value.items() if key not in computed}
 
+    # Returns the edited part `new`, with its computed fields taken from `old` or marked as pending.
     def merge(new: Any, old: Any, path: Path) -> Any:
         if not isinstance(new, dict | list):
             return new

@@ -135,7 +135,7 @@ class _Edit:
         return not any(self.fits(new, member) for key in foreign_keys for member in _declaring(key, members))
 
     def _named(self, class_name: str, members: list[Schema]) -> list[Schema]:
-        """The members for a class, or else for the nearest of its bases."""
+        """Return the union's member for a class, or else for its nearest base, as a list of at most one."""
         for qualified_name in self.earlier.lineage_of(class_name):
             short_name = qualified_name.rpartition(".")[2]
             if (definition := self.root.get("$defs", {}).get(short_name)) in members:

@@ -50,6 +50,7 @@ def with_notes_of(before: str | None, after: str) -> str:
         before: the JSON of the previous version with its type metadata; None if there is none.
         after: the JSON of the edited version, with any type metadata.
     """
+    # Notes are inherited only if the edit's own metadata consists of nothing but its classes and secrets.
     class_notes, secrets_schema = provenance_of(after).as_notes(), with_marks(None, before, after)
     if (
         before is not None

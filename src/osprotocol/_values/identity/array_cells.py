@@ -1,4 +1,12 @@
-"""The cells of arrays and frames, in a form that does not depend on how a version of their library stores them."""
+"""Reads the cells of arrays and frames in a form that does not depend on the version of their library.
+
+The digest of a step's arguments must survive an upgrade of pandas, although versions differ in how they store the same
+data: in the dtype of strings, the marker of a missing value, or the unit of times. `content.py` uses this form when
+`is_portable` is set, and otherwise that of `array_content.py`, which release 0.2.0 used.
+
+Each function returns a list of parts for `Content` to read. A part may itself be an array, such as a frame's index,
+which then comes back here. Journals have digests of these lists, so their form must not change.
+"""
 
 from __future__ import annotations
 
@@ -10,25 +18,35 @@ from osprotocol._values.inspection.kinds import library_of
 from osprotocol._values.json import digest
 
 _WIDEST = {"b": "?", "i": "<i8", "u": "<u8", "f": "<f8"}
+"""For each numeric dtype kind, the widest little-endian dtype, to which a column is converted before it is hashed."""
 
 
 def cells_in(array: Any) -> list[Any] | None:
-    """Return the labels and cells of an array or frame; None for a numpy array whose bytes say the same."""
+    """Return the labels and cells of an array or frame, as a list of parts.
+
+    Return None for a numpy array that needs no portable form: a masked one, or one of numbers, bytes or structured
+    rows.
+    """
     readers = {"numpy": _numpy, "pandas": _pandas, "polars": _polars, "pyarrow": _arrow}
     return readers[library_of(type(array))](array)
 
 
 def without_unit(times: Any) -> list[str]:
-    """Return digests of the seconds and the nanoseconds of numpy's instants or durations."""
+    """Return digests of a numpy datetime64 or timedelta64 value or array that do not depend on its unit.
+
+    The whole seconds and the remaining nanoseconds are hashed separately. Units finer than nanoseconds are hashed as
+    they are.
+    """
     if times.dtype.str.endswith(("ps]", "fs]", "as]")):  # too fine to convert
         return [times.dtype.str, digest(times.tobytes())]
     seconds = times.astype(f"<{times.dtype.kind}8[s]")
-    rest = (times - seconds).astype("<m8[ns]") if times.dtype.str[-2:] == "s]" else seconds - seconds
-    return [times.dtype.kind, digest(seconds.tobytes()), digest(rest.tobytes())]
+    # Only the units s, ms, us and ns can leave a remainder. For coarser ones it is zero.
+    nanoseconds = (times - seconds).astype("<m8[ns]") if times.dtype.str[-2:] == "s]" else seconds - seconds
+    return [times.dtype.kind, digest(seconds.tobytes()), digest(nanoseconds.tobytes())]
 
 
 def zone_of(tzinfo: Any) -> str:
-    """Return the name of a time zone of zoneinfo or pytz; nothing for UTC and other offsets."""
+    """Return the name of a zoneinfo or pytz time zone, or an empty string for UTC, a fixed offset or None."""
     name = getattr(tzinfo, "key", None) or getattr(tzinfo, "zone", None) or ""
     return "" if name == "UTC" else name
 
@@ -36,11 +54,13 @@ def zone_of(tzinfo: Any) -> str:
 def _numpy(array: Any) -> list[Any] | None:
     if hasattr(array, "mask"):
         return None
+    # The dtype kinds are: m timedelta, M datetime, O object, T and U string.
     if array.dtype.kind in "mM":
         return [list(array.shape), without_unit(array)]
     if array.dtype.kind not in "OTU":
         return None
-    cells = [None if type(one) is float and isnan(one) else one for one in array.ravel().tolist()]
+    # NaN and None both mark a missing value, so they count as the same.
+    cells = [None if type(cell) is float and isnan(cell) else cell for cell in array.ravel().tolist()]
     return [list(array.shape), cells]
 
 
@@ -53,7 +73,7 @@ def _pandas(value: Any) -> list[Any]:
     if isinstance(value, pandas.Index):
         levels = map(value.get_level_values, range(value.nlevels))
         return [list(value.names), *(_column(pandas.Series(level, dtype=level.dtype)) for level in levels)]
-    if isinstance(value.dtype, pandas.StringDtype):  # pandas 2 gives a numpy array in its place
+    if isinstance(value.dtype, pandas.StringDtype):  # match the numpy array that pandas 2 has in its place
         return [[len(value)], value.to_numpy(object, na_value=None).tolist()]
     return _column(pandas.Series(value))
 
@@ -63,17 +83,23 @@ def _column(column: Any) -> list[Any]:
     if isinstance(column.dtype, pandas.CategoricalDtype):
         return [column.cat.ordered, column.cat.categories, _column(column.cat.codes)]
     is_missing = column.isna().to_numpy(bool)
-    gaps, present = digest(is_missing.tobytes()), column[~is_missing] if is_missing.any() else column
+    missing_digest, present = digest(is_missing.tobytes()), column[~is_missing] if is_missing.any() else column
+    # Infer a native dtype, so that the same values look alike whether they are held as objects, by Arrow or by numpy.
     if present.dtype == object or (isinstance(present.dtype, pandas.ArrowDtype) and present.dtype.kind in "mM"):
-        is_mixed = pandas.api.types.infer_dtype(present) == "mixed-integer-float"  # its integers would be rounded
+        is_mixed = pandas.api.types.infer_dtype(present) == "mixed-integer-float"  # inference would round integers
         present = present if is_mixed else present.astype(object).infer_objects()
     kind = present.dtype.kind if len(present) else "O"
     if kind in _WIDEST:
-        return [gaps, kind, getattr(present.dtype, "itemsize", 8), digest(present.to_numpy(_WIDEST[kind]).tobytes())]
+        return [
+            missing_digest,
+            kind,
+            getattr(present.dtype, "itemsize", 8),
+            digest(present.to_numpy(_WIDEST[kind]).tobytes()),
+        ]
     if isinstance(present.dtype, pandas.DatetimeTZDtype):
         local, utc = present.dt.tz_localize(None), present.dt.tz_convert(None)
-        return [gaps, zone_of(present.dt.tz), local.to_numpy(), utc.to_numpy()]
-    return [gaps, present.to_numpy() if kind in "mM" else present.tolist()]
+        return [missing_digest, zone_of(present.dt.tz), local.to_numpy(), utc.to_numpy()]
+    return [missing_digest, present.to_numpy() if kind in "mM" else present.tolist()]
 
 
 def _polars(value: Any) -> list[Any]:
@@ -99,5 +125,6 @@ def _arrow(value: Any) -> list[Any]:
 
 
 def _nanoseconds(counts: list[int | None], unit: str) -> list[int | None]:
+    """Convert counts of a time unit to nanoseconds. None stays None."""
     factor = 1_000 ** ("ns", "us", "ms", "s").index(unit)
     return [count and count * factor for count in counts]

@@ -1,4 +1,9 @@
-"""What arrays and frames hold, and copies of them. Each library is used through the value that it made."""
+"""Takes arrays and frames of numpy, pandas, polars and Arrow apart for digests, and copies them.
+
+`content.py` calls `parts_of`, whose result reflects how the installed version of a library stores the data.
+`array_cells.py` has a form that does not. Journals have digests of both, so neither may change. `copies.py` calls
+`copy_of`. No library is imported here: if a value exists, its library is already in `sys.modules`.
+"""
 
 from __future__ import annotations
 
@@ -11,16 +16,20 @@ from osprotocol._values.json import digest
 
 
 def parts_of(array: Any) -> tuple[str, list[Any]]:
-    """The element types of an array or frame as a text, and its content as a list of values."""
+    """Return a description of the element type of an array or frame, and its content as a list of parts.
+
+    A part may itself be an array, such as a frame's index or column, which the caller takes apart in turn. The
+    description is empty where the parts carry the types.
+    """
     return _PARTS[library_of(type(array))](array)
 
 
 def _numpy(array: Any) -> tuple[str, list[Any]]:
-    if array.dtype.names:  # the bytes between the fields are arbitrary
+    if array.dtype.names:  # a structured array has arbitrary padding between its fields
         parts = [array[name] for name in array.dtype.names]
     elif hasattr(array, "mask") or array.dtype.hasobject or array.dtype.kind == "T":
         parts = [array.tolist()]
-    elif array.dtype.char in "gG":  # so is the padding of long doubles
+    elif array.dtype.char in "gG":  # long doubles have arbitrary padding too
         parts = [array.astype(str).tolist()]
     else:
         parts = [array.dtype.str, digest(array.tobytes())]
@@ -71,7 +80,10 @@ _PARTS: dict[str, Callable[[Any], tuple[str, list[Any]]]] = {
 
 
 def copy_of(array: Any, copy_cell: Callable[[Any], Any]) -> Any:
-    """A copy that shares nothing mutable with an array or frame. `copy_cell` copies the Python objects in it."""
+    """Return a copy of an array or frame that shares nothing mutable with the original.
+
+    `copy_cell` is called to copy each Python object in an array or column of dtype ``object``.
+    """
     library = library_of(type(array))
     if library == "pyarrow":
         return array  # immutable
@@ -81,6 +93,7 @@ def copy_of(array: Any, copy_cell: Callable[[Any], Any]) -> Any:
         copy = array.copy(order="K")
         if copy.dtype == object:
             for index, cell in enumerate(array.flat):
+                # Assigning a boxed cell to a slice keeps numpy from unpacking a cell that is a list.
                 copy.flat[index : index + 1] = _boxed([copy_cell(cell)])
         return copy
     pandas, copy = sys.modules["pandas"], array.copy()
@@ -95,5 +108,5 @@ def copy_of(array: Any, copy_cell: Callable[[Any], Any]) -> Any:
 
 
 def _boxed(cells: list[Any]) -> Any:
-    """An array with one cell for each item, also if the items are lists."""
+    """Return a one-dimensional object array with one cell for each item, even if the items are lists."""
     return sys.modules["numpy"].fromiter(cells, dtype=object, count=len(cells))

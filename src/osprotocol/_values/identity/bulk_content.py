@@ -1,4 +1,14 @@
-"""Reads all of a value for a digest, with long lists and dicts by columns. The result is that of `Content`."""
+"""Reads long lists and dicts for a digest much faster than `Content` does, with exactly the same result.
+
+`Content` turns a value into JSON data, and records facts about its parts in `types` and `keys`, with a Python call for
+each part. This module works on *columns* instead: many values side by side, such as one field of all rows, which
+compiled functions like `map` process together. Anything that does not fit in columns raises `IrregularError`, and is
+then read item by item.
+
+A digest needs only the `repr` of each (path, description) fact, which is called a *line* here, so the lines are built
+directly as strings. Any change to `Content` must be mirrored here; `tests/values/test_columns.py` checks that the two
+agree.
+"""
 
 from __future__ import annotations
 
@@ -30,11 +40,14 @@ from osprotocol._values.inspection.columns import (
 from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
 
 _WRITTEN: Final = frozenset((date, datetime, time, timedelta, Decimal, UUID))
-"""The atoms whose content is their JSON."""
+"""The immutable classes whose content is just what pydantic writes, so that a whole column can be converted at once."""
 
 
 class WholeContent(Content):
-    """A `Content` without a limit. Its `types` and `keys` are in `type_lines` and `key_lines`."""
+    """A `Content` without a limit on parts, which reads long containers by columns.
+
+    Its `types` and `keys` are incomplete. Use `type_lines` and `key_lines` instead.
+    """
 
     __slots__ = ("_is_regular", "_read_keys", "_read_types")
 
@@ -42,36 +55,39 @@ class WholeContent(Content):
         super().__init__(is_portable=is_portable)
         self._read_types: list[str] = []
         self._read_keys: list[str] = []
-        self._is_regular = True  # or each list in one that is not would be tried again
+        # After one failure, columns are not tried again. Otherwise every nested list would repeat the failed work.
+        self._is_regular = True
 
     @property
     def type_lines(self) -> list[str]:
-        """The `repr` of each of the `types`, in any order."""
+        """The `repr` of every fact that `Content` would have in `types`, in no particular order."""
         return [*map(repr, self.types), *self._read_types]
 
     @property
     def key_lines(self) -> list[str]:
-        """The `repr` of each of the `keys`, in any order."""
+        """The `repr` of every fact that `Content` would have in `keys`, in no particular order."""
         return [*map(repr, self.keys), *self._read_keys]
 
     def _items(self, items: Any, keys: Any, path: Path) -> list[Any]:
         if len(items) >= MANY and self._is_regular:
-            reader, parent = _Columns(), repr(path)
+            reader, parent_path = _Columns(), repr(path)
             try:
-                paths = [f"({parent}, {key!r})" for key in keys]
-                found = columns.without_collections(reader.read, list(items), paths, (self._open,), self._records > 0)
+                paths = [f"({parent_path}, {key!r})" for key in keys]
+                contents = columns.without_collections(
+                    reader.read, list(items), paths, (self._open,), self._records > 0
+                )
             except IrregularError:
                 self._is_regular = False
             else:
                 self._read_types += reader.types
                 self._read_keys += reader.keys
                 self.has_secret |= reader.has_secret
-                return found
+                return contents
         return super()._items(items, keys, path)
 
 
 class PlainContent(WholeContent):
-    """For values that were just parsed from JSON, and so are their own content. It does not collect their `keys`."""
+    """A reader for values that were just parsed from JSON, and so are their own content. It collects no `keys`."""
 
     __slots__ = ()
 
@@ -80,26 +96,40 @@ class PlainContent(WholeContent):
 
 
 class _Columns:
-    """Reads columns. A path is its `repr` here, and `above` has the addresses of the values' holders, by level."""
+    """Reads the items of one container by columns. Its findings are discarded if it raises `IrregularError`.
+
+    The methods share three arguments. `paths` has the `repr` of each value's path. `ancestor_ids` has, for each
+    enclosing level, the addresses of its containers; the first set has those of all levels outside this reader.
+    `in_record` says whether the values are inside a model or dataclass.
+
+    Attributes:
+        types: the lines for `Content.types`.
+        keys: the lines for `Content.keys`.
+        has_secret: whether a secret such as a `SecretStr` was found.
+    """
 
     def __init__(self) -> None:
         self.types: list[str] = []
         self.keys: list[str] = []
         self.has_secret = False
 
-    def read(self, values: list[Any], paths: list[str], above: tuple[set[int], ...], in_record: bool) -> list[Any]:
-        """The content of each value.
+    def read(
+        self, values: list[Any], paths: list[str], ancestor_ids: tuple[set[int], ...], in_record: bool
+    ) -> list[Any]:
+        """Return the content of each value in a column.
 
         Raises:
-            IrregularError: one has something that is not data, contains itself, or is very deep.
+            IrregularError: a value cannot be read by columns, for example because it is not data, contains itself or is
+                very deeply nested.
         """
-        if len(above[0]) + len(above) > limits.JSON_DEPTH:
+        if len(ancestor_ids[0]) + len(ancestor_ids) > limits.JSON_DEPTH:
             raise IrregularError
-        return columns.by_class(partial(self._of_class, above, in_record), values, paths)
+        return columns.by_class(partial(self._of_class, ancestor_ids, in_record), values, paths)
 
     def _of_class(
-        self, above: tuple[set[int], ...], in_record: bool, cls: type, values: list[Any], paths: list[str]
+        self, ancestor_ids: tuple[set[int], ...], in_record: bool, cls: type, values: list[Any], paths: list[str]
     ) -> list[Any]:
+        """Return the content of each value in a column whose values all have the class `cls`."""
         if cls in SCALARS:
             return values
         kind = kind_of_class(cls)
@@ -109,61 +139,72 @@ class _Columns:
             self.types += _lines(paths, cls.__name__)
             return _sorted_members(values)
         ids = set(map(address, values))
-        if not all(map(ids.isdisjoint, above)):
+        if not all(map(ids.isdisjoint, ancestor_ids)):
             raise IrregularError
-        above = (*above, ids)
+        ancestor_ids = (*ancestor_ids, ids)
         if cls is dict:
-            return self._dicts(Table(values), paths, above, in_record)
+            return self._dicts(Table(values), paths, ancestor_ids, in_record)
         if cls is not list:
             self.types += _lines(paths, cls.__name__)
         if cls is list or cls is tuple:
-            return self._sequences(values, paths, above, in_record)
+            return self._sequences(values, paths, ancestor_ids, in_record)
         if (cls.__module__, cls.__name__) in NEWER_FIELDS:
             raise IrregularError
+        # This raises IrregularError for anything other than models and dataclasses.
         table = columns.fields_in(cls, values)
         if not table.has_text_keys:
             raise IrregularError
         if issubclass(cls, BaseModel):
-            given = list(map(FIELDS_SET_OF, values))
+            # Add the line ((path, name), 'set') for each optional field that a model has set.
+            fields_sets = list(map(FIELDS_SET_OF, values))
             for name in [name for name, field in cls.__pydantic_fields__.items() if not field.is_required()]:
-                rest = f", {name!r}), 'set')"
-                self.types += [f"(({path}{rest}" for path in compress(paths, map(contains, given, repeat(name)))]
-        return self._fields(table, paths, above, True)
+                suffix = f", {name!r}), 'set')"
+                self.types += [
+                    f"(({path}{suffix}" for path in compress(paths, map(contains, fields_sets, repeat(name)))
+                ]
+        return self._fields(table, paths, ancestor_ids, True)
 
     def _sequences(
-        self, values: list[Any], paths: list[str], above: tuple[set[int], ...], in_record: bool
+        self, values: list[Any], paths: list[str], ancestor_ids: tuple[set[int], ...], in_record: bool
     ) -> list[Any]:
         if hold_scalars(values):
             return values if type(values[0]) is list else list(map(list, values))
         sizes = list(map(len, values))
-        below = [f"({path}, {index})" for path, size in zip(paths, sizes, strict=True) for index in range(size)]
-        return columns.regrouped(self.read(flat(values), below, above, in_record), sizes)
+        item_paths = [f"({path}, {index})" for path, size in zip(paths, sizes, strict=True) for index in range(size)]
+        return columns.regrouped(self.read(flat(values), item_paths, ancestor_ids, in_record), sizes)
 
-    def _dicts(self, table: Table, paths: list[str], above: tuple[set[int], ...], in_record: bool) -> list[Any]:
+    def _dicts(self, table: Table, paths: list[str], ancestor_ids: tuple[set[int], ...], in_record: bool) -> list[Any]:
+        """Add a line with the sorted keys of each non-empty dict, and return the content of each dict."""
         lines = self.types if in_record else self.keys
         if table.names:
             lines += _lines(paths, repr(sorted(table.names)))
         elif table.has_text_keys:
-            lines += [f"({path}, {repr(sorted(one))!r})" for path, one in zip(paths, table.dicts, strict=True) if one]
+            lines += [
+                f"({path}, {repr(sorted(mapping))!r})"
+                for path, mapping in zip(paths, table.dicts, strict=True)
+                if mapping
+            ]
         else:
             raise IrregularError
-        return self._fields(table, paths, above, in_record)
+        return self._fields(table, paths, ancestor_ids, in_record)
 
-    def _fields(self, table: Table, paths: list[str], above: tuple[set[int], ...], in_record: bool) -> list[Any]:
-        found = list(map(dict.copy, table.dicts))
+    def _fields(self, table: Table, paths: list[str], ancestor_ids: tuple[set[int], ...], in_record: bool) -> list[Any]:
+        """Return a copy of each dict in a table, with its values replaced by their content."""
+        rows = list(map(dict.copy, table.dicts))
         for keys, values in table.columns():
             classes = set(map(type, values))
+            # Scalars and lists of scalars are their own content, and add no lines.
             if not (classes <= SCALARS or (classes == {list} and hold_scalars(values))):
-                below = [f"({path}, {key!r})" for path, key in zip(table.beside(paths), keys, strict=True)]
-                contents = self.read(values, below, above, in_record)
-                exhaust(map(setitem, table.beside(found), keys, contents))
-        return found
+                field_paths = [f"({path}, {key!r})" for path, key in zip(table.beside(paths), keys, strict=True)]
+                contents = self.read(values, field_paths, ancestor_ids, in_record)
+                exhaust(map(setitem, table.beside(rows), keys, contents))
+        return rows
 
     def _atoms(self, cls: type, values: list[Any], paths: list[str]) -> list[Any]:
         if cls not in _WRITTEN:
             return self._distinct(values, paths)
         if cls is datetime or cls is time:
-            texts = [f"{cls.__name__} {getattr(one.tzinfo, 'key', '')} {one.fold}" for one in values]
+            texts = [f"{cls.__name__} {getattr(value.tzinfo, 'key', '')} {value.fold}" for value in values]
             self.types += [f"({path}, {text!r})" for path, text in zip(paths, texts, strict=True)]
         else:
             self.types += _lines(paths, cls.__name__)
@@ -175,26 +216,29 @@ class _Columns:
 
     def _distinct(self, values: list[Any], paths: list[str]) -> list[Any]:
         """Each object is read once: the members of an enum are few."""
-        content, ids = Content(is_portable=True), list(map(address, values))
-        contents = {key: content.read(one) for key, one in dict(zip(ids, values, strict=True)).items()}
-        if content.has_legacy_digest:
+        reader, ids = Content(is_portable=True), list(map(address, values))
+        contents = {object_id: reader.read(value) for object_id, value in dict(zip(ids, values, strict=True)).items()}
+        # The result for such a value depends on `is_portable`, which this class does not know.
+        if reader.has_legacy_digest:
             raise IrregularError
-        if len(content.types) != len(contents) or content.keys or content.live:  # in the value of an enum
+        # The value of an enum member can have parts of its own, whose facts would need their real paths.
+        if len(reader.types) != len(contents) or reader.keys or reader.live:
             raise IrregularError
-        texts = {key: repr(text) for key, (_, text) in zip(contents, content.types, strict=True)}
-        self.types += [f"({path}, {texts[key]})" for path, key in zip(paths, ids, strict=True)]
-        self.has_secret |= content.has_secret
+        texts = {object_id: repr(text) for object_id, (_, text) in zip(contents, reader.types, strict=True)}
+        self.types += [f"({path}, {texts[object_id]})" for path, object_id in zip(paths, ids, strict=True)]
+        self.has_secret |= reader.has_secret
         return list(map(contents.__getitem__, ids))
 
 
 def _sorted_members(sets: list[Any]) -> list[Any]:
-    """Those of each set, in the order of their JSON."""
+    """Return the members of each set of scalars as a list, sorted by their JSON as `Content` sorts them."""
     members, sizes = flat(sets), list(map(len, sets))
-    texts = json.dumps(members, separators=("\n", ":"))[1:-1].split("\n")  # no scalar has a line break
+    texts = json.dumps(members, separators=("\n", ":"))[1:-1].split("\n")  # JSON escapes line breaks
     pairs = columns.regrouped(zip(texts, members, strict=False), sizes)
     return columns.regrouped(map(itemgetter(1), flat(map(partial(sorted, key=itemgetter(0)), pairs))), sizes)
 
 
 def _lines(paths: list[str], text: str) -> list[str]:
-    rest = f", {text!r})"
-    return [f"({path}{rest}" for path in paths]
+    """Return ``repr((path, text))`` for each path, given the `repr` of the paths."""
+    suffix = f", {text!r})"
+    return [f"({path}{suffix}" for path in paths]

@@ -1,4 +1,13 @@
-"""The content of a value: what JSON makes of it, and what JSON would leave out. Digests and excerpts are made of it."""
+"""Reduces any Python value to its *content*: JSON data that is the same for equal values in every process.
+
+A replay recognizes a call by a digest of its arguments, which can be any objects. `Content` converts them without
+consuming or changing them. It also collects what the JSON data leaves out, such as classes and time zones, which goes
+into separate digests. Journals have all of these digests, so the output for a given value must not change.
+
+`inspection/kinds.py` sorts values into kinds. An *atom* is immutable and has no parts, such as a date. A *record* has
+named fields, such as a model or dataclass. A *live* value is not data: an iterator, a callable or any other object,
+such as a client.
+"""
 
 from __future__ import annotations
 
@@ -22,42 +31,51 @@ from osprotocol._values.json import digest
 from osprotocol.documents import Document
 
 Path: TypeAlias = "tuple[Path, str | int] | None"
-"""Where a part is: the path of its container, and its key there."""
+"""Where a part is, as a linked list: the path of its container, and its key or index there. None is the root."""
 
 _LIVE = "<live>"
+"""The content of every live value, so that such values do not affect a digest."""
 NEWER_FIELDS: dict[tuple[str, str], tuple[str, ...]] = {
     ("osprotocol.protocol.run", "RunOptions"): tuple(NEWER_OPTIONS),
     ("osprotocol.protocol.snapshot", "RunSnapshot"): ("queue", "retrying", "excerpt"),
 }
-"""What our own records have gained since release 0.2.0. Unless it is set, their digests stay as they were."""
+"""The fields that our own records have gained since release 0.2.0, by module and class.
+
+They are left out of the content unless they are set, so that older digests still match.
+"""
 _MAPPED_ADDRESS = re.compile(r"(?<=^::ffff:)(\d+)\.(\d+)\.(\d+)\.(\d+)")
+"""Matches the dotted end of an IPv4-mapped IPv6 address, such as ``::ffff:1.2.3.4``."""
 _ENCODER = json.JSONEncoder(sort_keys=True, separators=(",", ":"), ensure_ascii=False, check_circular=False)
 _SCALARS_PER_PART = 50
-"""A list of numbers or texts is read in compiled code, so its items count less toward a limit."""
+"""This many items of a container count as one part toward the limit, because scalars are read in compiled code."""
 
 
 class TooLargeError(Exception):
-    """A value has more parts than its reader wanted to look at."""
+    """A value has more parts than the limit of the `Content` that reads it."""
 
 
 class Content:
-    """Reads values without consuming or changing them.
+    """Converts values to JSON data, and collects what that data leaves out. The attributes accumulate over all reads.
 
     Args:
-        limit: how many parts to read at most.
-        for_people: name what is not data, and describe arrays instead of digesting them.
+        limit: the maximum number of parts to read.
+        for_people: produce data for display, which names the class of a live value and the shape of an array.
         is_portable: leave out what depends on the version of Python or of a library, such as how a frame is stored.
 
     Attributes:
-        types: what tells values with the same JSON apart, such as classes and time zones.
-        keys: the keys of the mappings that are not in a record.
-        live: the parts that are not data.
-        private: the private attributes of models, which are state and not content.
-        left: how many more parts it may read.
-        has_array: it has read an array or a frame.
-        has_secret: the content of a secret is never read.
-        is_cut: the value is too deep to be read to its end.
-        has_legacy_digest: `is_portable` has made a difference. Release 0.2.0 read every value without it.
+        types: (path, description) for each fact that tells values with the same JSON apart, such as a class, a time
+            zone or an optional field that was set.
+        keys: (path, sorted keys) for each non-empty mapping outside a record. Those inside a record go to `types`.
+        live: (path, value) for each live part.
+        private: (path, attributes) for each model with private attributes, which are state and not content.
+        left: how many more parts may be read.
+        has_array: whether an array or frame was read.
+        has_secret: whether a secret such as a `SecretStr` was found. Its real value is never read.
+        is_cut: whether a value was too deeply nested to be read to its end.
+        has_legacy_digest: whether `is_portable` has changed the result. Release 0.2.0 read every value without it, and
+            so recorded another digest.
+        _open: the addresses of the containers that are being read, to detect cycles.
+        _records: how many records enclose the part that is being read.
     """
 
     __slots__ = (
@@ -88,10 +106,12 @@ class Content:
         self._records = 0
 
     def read(self, value: Any, path: Path = None) -> Any:
-        """A value as JSON data: records by their fields, sets in order, a placeholder for what is not data.
+        """Return a value as JSON data, with records as objects, sets as sorted lists and live values as placeholders.
+
+        The result may share lists with the value, so it must not be changed.
 
         Raises:
-            TooLargeError: the limit is reached.
+            TooLargeError: the limit on parts is exceeded.
         """
         cls: type = type(value)
         if cls in SCALARS:
@@ -106,19 +126,20 @@ class Content:
         if kind in LIVE:
             self.live.append((path, value))
             return f"<{cls.__module__}.{cls.__qualname__}>" if self._for_people else _LIVE
-        key = address(value)
-        if key in self._open or len(self._open) > 2 * limits.JSON_DEPTH:
-            self.is_cut |= key not in self._open  # a cycle has nothing that was not read
+        value_address = address(value)
+        if value_address in self._open or len(self._open) > 2 * limits.JSON_DEPTH:
+            self.is_cut |= value_address not in self._open  # a cycle leaves nothing unread
             return "…"
         if cls is not list and cls is not dict:
             self.types.append((path, cls.__name__ if kind == "record" else _type_of(value)))
-        self._open.add(key)
+        self._open.add(value_address)
         try:
             return _READERS[kind](self, value, path)
         finally:
-            self._open.remove(key)
+            self._open.remove(value_address)
 
     def _count(self, parts: float) -> None:
+        """Charge some parts to the limit, and raise `TooLargeError` if it is exceeded."""
         self.left -= parts
         if self.left < 0:
             raise TooLargeError
@@ -130,31 +151,38 @@ class Content:
         return self._items(items, range(len(items)), path)
 
     def _items(self, items: Any, keys: Any, path: Path) -> list[Any]:
-        """The content of each item of a container, which has it under an index or a key."""
+        """Return the content of each item of a container. `keys` has the index or key of each, for its path.
+
+        `WholeContent` overrides this to read long containers faster.
+        """
         return [self.read(item, (path, key)) for item, key in zip(items, keys, strict=False)]
 
     def _set(self, items: Any, path: Path) -> list[Any]:
         self._count(len(items))
-        return sorted((self.read(item, (path, "")) for item in items), key=lambda one: json.dumps(one, sort_keys=True))
+        return sorted(
+            (self.read(item, (path, "")) for item in items), key=lambda member: json.dumps(member, sort_keys=True)
+        )
 
     def _mapping(self, mapping: Any, path: Path) -> dict[str, Any]:
         self._count(len(mapping) / _SCALARS_PER_PART)
-        found: dict[str, Any] = {}
+        content: dict[str, Any] = {}
+        # A long dict with string keys takes a faster path to the same result.
         if type(mapping) is dict and len(mapping) >= MANY and {str}.issuperset(map(type, mapping)):
-            found = mapping.copy()
-            if not SCALARS.issuperset(map(type, found.values())):
-                found = dict(zip(found, self._items(found.values(), found, path), strict=True))
+            content = mapping.copy()
+            if not SCALARS.issuperset(map(type, content.values())):
+                content = dict(zip(content, self._items(content.values(), content, path), strict=True))
         else:
             for key, child in mapping.items():
                 name = key if type(key) is str else self._key(key, path)
-                while name in found:  # 1 and "1"
+                while name in content:  # keys such as 1 and "1" would collide
                     name += "+"
-                found[name] = child if type(child) in SCALARS else self.read(child, (path, name))
-        if found:
-            (self.types if self._records else self.keys).append((path, repr(sorted(found))))
-        return found
+                content[name] = child if type(child) in SCALARS else self.read(child, (path, name))
+        if content:
+            (self.types if self._records else self.keys).append((path, repr(sorted(content))))
+        return content
 
     def _key(self, key: Any, path: Path) -> str:
+        """Return the text for a mapping's key that is not a `str`, and record the key's class in `types`."""
         self.types.append((path, f"key {type(key).__name__}"))
         content = self.read(key, (path, ""))
         if self.is_portable and type(key).__module__ == "ipaddress":
@@ -167,29 +195,33 @@ class Content:
             if fields.get(name) in (None, ()):
                 fields.pop(name, None)
         self._records += 1
-        found = {name: one if type(one) in SCALARS else self.read(one, (path, name)) for name, one in fields.items()}
+        content = {
+            name: field if type(field) in SCALARS else self.read(field, (path, name)) for name, field in fields.items()
+        }
         self._records -= 1
         if isinstance(record, BaseModel):
             if record.__pydantic_private__:
                 self.private.append((path, record.__pydantic_private__))
             declared = type(record).__pydantic_fields__
-            given = [name for name in record.__pydantic_fields_set__ if name in declared]
-            self.types += [((path, name), "set") for name in given if not declared[name].is_required()]
-        return found
+            set_fields = [name for name in record.__pydantic_fields_set__ if name in declared]
+            # A field that was set to its default differs from an unset one, for example under ``exclude_unset``.
+            self.types += [((path, name), "set") for name in set_fields if not declared[name].is_required()]
+        return content
 
     def _buffer(self, buffer: Any, path: Path) -> Any:
         return _bytes(bytes(buffer))
 
     def _array(self, array: Any, path: Path) -> Any:
+        """Return a text with the digest of an array or frame; for people, with its class and shape."""
         if self._for_people:
             return f"<{type(array).__name__} of shape {array.shape if hasattr(array, 'shape') else (len(array),)}>"
         self.has_array = True
         if self.is_portable and (parts := cells_in(array)) is not None:
             self.has_legacy_digest = True
-            self.types[-1] = (path, "cells")  # in place of its class
+            self.types[-1] = (path, "cells")  # replaces the class, which `read` has just recorded
         else:
-            types, parts = array_content.parts_of(array)
-            self.types.append((path, types))
+            element_type, parts = array_content.parts_of(array)
+            self.types.append((path, element_type))
         return f"<array {digest(as_json(self._sequence(parts, path)))}>"
 
     def _atom(self, atom: Any, path: Path) -> Any:
@@ -200,13 +232,13 @@ class Content:
         if isinstance(atom, bytes):
             return _bytes(atom)
         if isinstance(atom, Document):
-            return repr(atom)  # with the digest of a file
+            return repr(atom)  # the repr of a file includes the digest of its content
         if self.is_portable and (portable := _portable(atom, library)) is not None:
             self.has_legacy_digest = True
             self.types[-1] = (path, type(atom).__name__)
             return portable
         if library == "pandas":
-            return str(atom)  # with its nanoseconds
+            return str(atom)  # keeps the nanoseconds, which JSON would drop
         if library == "numpy":
             number = atom.item() if atom.shape == () and hasattr(atom, "item") and atom.dtype.kind in "biufU" else None
             return number if number is not None and type(number) in SCALARS else str(atom)
@@ -215,6 +247,7 @@ class Content:
             return from_json(to_json(atom))
         except (PydanticSerializationError, ValueError):
             text = str(atom)
+            # A default repr contains a memory address, which differs between processes.
             return type(atom).__name__ if " at 0x" in text else text
 
 
@@ -229,9 +262,9 @@ _READERS = {
 
 
 def _portable(atom: Any, library: str) -> str | None:
-    """One text for an atom whose usual text or type depends on a version; None for any other."""
-    if library == "ipaddress" and (found := _MAPPED_ADDRESS.search(str(atom))):  # older Pythons write it in hex
-        number = int.from_bytes(map(int, found.groups()))
+    """Return a version-independent text for an atom whose usual text or type depends on a version; otherwise None."""
+    if library == "ipaddress" and (match := _MAPPED_ADDRESS.search(str(atom))):  # older Pythons use hex
+        number = int.from_bytes(map(int, match.groups()))
         return _MAPPED_ADDRESS.sub(f"{number >> 16:x}:{number & 0xFFFF:x}", str(atom))
     if library == "pandas" and (zone := zone_of(getattr(atom, "tzinfo", None))):
         return f"{atom} {zone}"
@@ -241,7 +274,7 @@ def _portable(atom: Any, library: str) -> str | None:
 
 
 def _type_of(value: Any) -> str:
-    """The class of a value, and whatever else changes how it behaves and is not in its JSON."""
+    """Describe a value's class, together with any detail that affects its behavior but is not in its JSON."""
     name = type(value).__name__
     if isinstance(value, datetime | time):
         return f"{name} {getattr(value.tzinfo, 'key', '')} {value.fold}"
@@ -259,6 +292,7 @@ def _type_of(value: Any) -> str:
 
 
 def _bytes(data: bytes) -> str:
+    """Return bytes as text if they are UTF-8, and otherwise a text with their digest."""
     try:
         return data.decode()
     except UnicodeDecodeError:
@@ -266,17 +300,21 @@ def _bytes(data: bytes) -> str:
 
 
 def plain(value: Any) -> Any:
-    """A value as JSON data, for people to read."""
+    """Return any value as JSON data for display. Live values and arrays are described instead of included."""
     return Content(for_people=True).read(value)
 
 
 def as_json(content: Any) -> bytes:
-    """One text for equal JSON data: sorted keys, no spaces."""
+    """Serialize JSON data canonically, with sorted keys and no spaces, so that equal data has equal bytes."""
+    # A faster encoder, which writes these values the same way.
     if type(content) is int or (type(content) is str and content.isascii()):
         return to_json(content)
     return _ENCODER.encode(content).encode("utf-8", "surrogatepass")
 
 
 def canonical(value: Any) -> bytes:
-    """One text for values with the same content."""
+    """Return the canonical JSON of any value's content, for comparing or hashing values.
+
+    Classes are ignored, so a tuple equals a list with the same items, and all live values are equal.
+    """
     return as_json(Content().read(value))

@@ -1,4 +1,12 @@
-"""Copies of data. What is not data, such as a client or a lock, is shared between a value and its copy."""
+"""Deep-copies the data in a value, and shares everything else, such as a client or a lock, with the copy.
+
+A step gets copies of its arguments, because a replay would not repeat its changes to the originals. `copy.deepcopy`
+would fail on locks and duplicate clients. `inspection/kinds.py` says what is data: containers, *records* (models,
+dataclasses and the like), buffers and arrays are copied, while immutable *atoms* and `LIVE` objects are shared.
+
+For speed, containers with at least `MANY` items are copied by *columns*: all values of one class together, with
+compiled functions like `map`. Both ways must have the same result.
+"""
 
 from __future__ import annotations
 
@@ -29,40 +37,49 @@ from osprotocol._values.inspection.kinds import (
 )
 
 _OWN_WAYS = ("__copy__", "__getattribute__", "__getstate__", "__reduce__", "__reduce_ex__", "__setstate__")
-"""What a class may have that changes how its instances are copied."""
+"""The methods with which a class can change how its instances are copied."""
 
 
 class Copier:
-    """Copies values. Parts that are one object in the originals are one object in the copies."""
+    """Copies values, and preserves shared references and cycles across all the values that it copies.
+
+    Attributes:
+        _made: the copy of each object so far, by the address of the original.
+        _originals: the objects that were copied. Keeping them alive prevents their addresses from being reused.
+    """
 
     __slots__ = ("_made", "_originals")
 
     def __init__(self) -> None:
         self._made: dict[int, Any] = {}
-        self._originals: list[Any] = []  # keeps their addresses from being used again
+        self._originals: list[Any] = []
 
     def copy(self, value: Any) -> Any:
-        """A value that behaves like this one and shares no mutable data with it. Keys and members of sets stay."""
+        """Return a copy that behaves like the value and shares no mutable data with it.
+
+        The keys of dicts and the members of sets are not copied.
+        """
         cls: type = type(value)
         if cls in SCALARS:
             return value
         if address(value) in self._made:
             return self._made[address(value)]
         if cls is list:
-            made = self._note(value, [])
+            # A container is remembered before it is filled, because its items may refer to it.
+            clone = self._note(value, [])
             if SCALARS.issuperset(map(type, value)):
-                made += value
+                clone += value
             else:
-                made += map(self.copy, value) if len(value) < MANY else self._all(value)
-            return made
+                clone += map(self.copy, value) if len(value) < MANY else self._all(value)
+            return clone
         if cls is dict and len(value) >= MANY:
-            made = self._note(value, value.copy())
-            self._copy_values(columns.Table([made]))
-            return made
+            clone = self._note(value, value.copy())
+            self._copy_values(columns.Table([clone]))
+            return clone
         if cls is dict:
-            made = self._note(value, {})
-            made.update({key: one if type(one) in SCALARS else self.copy(one) for key, one in value.items()})
-            return made
+            clone = self._note(value, {})
+            clone.update({key: item if type(item) in SCALARS else self.copy(item) for key, item in value.items()})
+            return clone
         kind = kind_of_class(cls)
         if kind == "record" and issubclass(cls, BaseModel):
             return self._model(value)
@@ -74,48 +91,57 @@ class Copier:
             return self._note(value, self._rebuilt(value))
         return self._refilled(value, self._note(value, _shallow(value)))
 
-    def _note(self, original: Any, made: Any) -> Any:
-        self._made[address(original)] = made
+    def _note(self, original: Any, clone: Any) -> Any:
+        """Remember the copy of an object, and return that copy."""
+        self._made[address(original)] = clone
         self._originals.append(original)
-        return made
+        return clone
 
     def _all(self, values: list[Any]) -> list[Any]:
         return columns.without_collections(columns.by_class, self._of_class, values)
 
     def _of_class(self, cls: type, values: list[Any]) -> list[Any]:
-        """Copies of values of one class. Those of the usual containers and records are made together."""
+        """Copy values that all have the class `cls`. Many lists, dicts, sets or plain records are copied together."""
         kind = kind_of_class(cls)
         if kind == "atom" or kind in LIVE:
             return values
         if len(values) < MANY or not (cls in (list, dict, set) or _are_plain_records(cls, values)):
             return self._tuples(values) if cls is tuple else list(map(self.copy, values))
-        ids, known = list(map(address, values)), self._made
-        if len(set(ids)) < len(ids) or not known.keys().isdisjoint(ids):
-            new = {key: one for key, one in zip(ids, values, strict=True) if key not in known}
-            self._of_class(cls, list(new.values()))
-            return list(map(known.__getitem__, ids))
-        made = list(map(cls.copy, values)) if kind != "record" else _shallow_records(cls, values)  # type: ignore[attr-defined]
-        known.update(zip(ids, made, strict=True))
+        ids, copy_by_address = list(map(address, values)), self._made
+        # Some values occur twice or were copied before. Copy each of the others once, and then look all of them up.
+        if len(set(ids)) < len(ids) or not copy_by_address.keys().isdisjoint(ids):
+            uncopied = {
+                object_id: value
+                for object_id, value in zip(ids, values, strict=True)
+                if object_id not in copy_by_address
+            }
+            self._of_class(cls, list(uncopied.values()))
+            return list(map(copy_by_address.__getitem__, ids))
+        # Make shallow copies and remember them first, because their parts may refer to them. Then copy the parts.
+        clones = list(map(cls.copy, values)) if kind != "record" else _shallow_records(cls, values)  # type: ignore[attr-defined]
+        copy_by_address.update(zip(ids, clones, strict=True))
         self._originals += values
+        # A class without a `__dictoffset__` has slots instead of a `__dict__`.
         if kind == "record" and not cls.__dictoffset__:
             for slot in fields(cls):
-                copies = self._all(list(map(attrgetter(slot.name), values)))
-                exhaust(map(object.__setattr__, made, repeat(slot.name), copies))
+                slot_values = self._all(list(map(attrgetter(slot.name), values)))
+                exhaust(map(object.__setattr__, clones, repeat(slot.name), slot_values))
         elif kind in ("mapping", "record"):
-            dicts = made if cls is dict else list(map(DICT_OF, made))
+            dicts = clones if cls is dict else list(map(DICT_OF, clones))
             self._copy_values(columns.Table(dicts, of_records=cls is not dict))
-            if issubclass(cls, BaseModel) and (extras := list(filter(None, map(EXTRA_OF, made)))):
+            if issubclass(cls, BaseModel) and (extras := list(filter(None, map(EXTRA_OF, clones)))):
                 self._copy_values(columns.Table(extras))
-        elif cls is list and not columns.hold_scalars(made):
-            lists = columns.regrouped(self._all(columns.flat(made)), map(len, made))
-            exhaust(map(setitem, made, repeat(slice(None)), lists))
-        return made
+        elif cls is list and not columns.hold_scalars(clones):
+            lists = columns.regrouped(self._all(columns.flat(clones)), map(len, clones))
+            exhaust(map(setitem, clones, repeat(slice(None)), lists))
+        return clones
 
     def _tuples(self, values: list[Any]) -> list[Any]:
+        """Copy a column of tuples. If all of them hold only scalars, they need no copies."""
         return values if columns.hold_scalars(values) else list(map(self.copy, values))
 
     def _copy_values(self, table: columns.Table) -> None:
-        """Replace the values of shallow copies."""
+        """Replace the values in a table's dicts, which are shallow copies, with copies of those values."""
         for keys, values in table.columns():
             if not SCALARS.issuperset(map(type, values)):
                 copies = self._all(values)
@@ -123,14 +149,14 @@ class Copier:
                     exhaust(map(setitem, table.beside(table.dicts), keys, copies))
 
     def _model(self, model: BaseModel) -> BaseModel:
-        made: BaseModel = self._note(model, model.__copy__())
-        for parts in (made.__dict__, made.__pydantic_extra__, made.__pydantic_private__):
+        clone: BaseModel = self._note(model, model.__copy__())
+        for parts in (clone.__dict__, clone.__pydantic_extra__, clone.__pydantic_private__):
             if parts:
-                parts.update({name: self.copy(one) for name, one in parts.items() if type(one) not in SCALARS})
-        return made
+                parts.update({name: self.copy(part) for name, part in parts.items() if type(part) not in SCALARS})
+        return clone
 
     def _rebuilt(self, value: Any) -> Any:
-        """A copy of what cannot be changed after it is made."""
+        """Copy a tuple, a memoryview, a mapping proxy or a dict view, which cannot be filled after it is created."""
         if isinstance(value, tuple):
             items = [self.copy(item) for item in value]
             if all(new is old for new, old in zip(items, value, strict=True)):
@@ -140,31 +166,36 @@ class Copier:
             return value if value.readonly or not value.nbytes else _copy_of_view(value)
         if isinstance(value, MappingProxyType):
             return MappingProxyType(self.copy(dict(value)))
+        # A view cannot be created directly, so build a mapping of the same kind and take its view.
         mapping = OrderedDict if type(value).__name__.startswith("odict") else dict
         if isinstance(value, ValuesView):
             return mapping(enumerate(map(self.copy, value))).values()
         return self.copy(mapping(value)).items() if isinstance(value, ItemsView) else mapping.fromkeys(value).keys()
 
-    def _refilled(self, value: Any, made: Any) -> Any:
-        """Replace the parts of a shallow copy, without the methods of its class, which may reject or record that."""
-        if made is value:
-            return made
+    def _refilled(self, value: Any, clone: Any) -> Any:
+        """Replace the items and attributes of a shallow copy with copies, and return the shallow copy.
+
+        The methods of its class are bypassed, because they may reject or record changes.
+        """
+        # The class's `__copy__` has returned the original, which must not be changed.
+        if clone is value:
+            return clone
         if isinstance(value, dict):
             for key, item in dict.items(value):
-                dict.__setitem__(made, key, self.copy(item))
+                dict.__setitem__(clone, key, self.copy(item))
         elif isinstance(value, list):
-            list.__setitem__(made, slice(None), map(self.copy, list.__iter__(value)))
+            list.__setitem__(clone, slice(None), map(self.copy, list.__iter__(value)))
         elif isinstance(value, deque):
-            deque.clear(made)
-            deque.extend(made, map(self.copy, value))
+            deque.clear(clone)
+            deque.extend(clone, map(self.copy, value))
         for name, attribute in attributes_of(value).items():
             if type(attribute) not in SCALARS:
-                set_attribute(made, name, self.copy(attribute))
-        return made
+                set_attribute(clone, name, self.copy(attribute))
+        return clone
 
 
 def _are_plain_records(cls: Any, records: list[Any]) -> bool:
-    """Whether they are models or dataclasses whose copies need nothing but their attributes."""
+    """Return whether instances of a class are models or dataclasses that can be copied just by copying attributes."""
     if kind_of_class(cls) != "record" or cls.__new__ is not object.__new__:
         return False
     if issubclass(cls, BaseModel):
@@ -177,43 +208,48 @@ def _are_plain_records(cls: Any, records: list[Any]) -> bool:
 
 @lru_cache(maxsize=1_024)
 def _has_own_way(cls: Any) -> bool:
-    """Whether a class is no dataclass, says how it is copied, or has slots beside a `__dict__` or its fields."""
+    """Return whether a class is not a dataclass, customizes copying, or has slots other than those of its fields.
+
+    A class with a `__dict__` must have no slots at all. Methods that `dataclasses` generates do not count.
+    """
     if not hasattr(cls, "__dataclass_fields__"):
         return True
     bases = [vars(base) for base in cls.__mro__[:-1]]
     methods = [base[name] for base in bases for name in _OWN_WAYS if name in base]
-    slots = {name for base in bases for name, one in base.items() if type(one) is MemberDescriptorType}
-    expected = set() if cls.__dictoffset__ else {field.name for field in fields(cls)}
-    return slots != expected or any(getattr(one, "__module__", None) != "dataclasses" for one in methods)
+    slots = {name for base in bases for name, member in base.items() if type(member) is MemberDescriptorType}
+    expected_slots = set() if cls.__dictoffset__ else {field.name for field in fields(cls)}
+    return slots != expected_slots or any(getattr(method, "__module__", None) != "dataclasses" for method in methods)
 
 
 def _shallow_records(cls: type, records: list[Any]) -> list[Any]:
-    made: list[Any] = list(map(object.__new__, repeat(cls, len(records))))
+    """Return shallow copies of plain records. Those of a class with slots are left empty, for the caller to fill."""
+    clones: list[Any] = list(map(object.__new__, repeat(cls, len(records))))
     state: dict[str, Iterable[Any]] = {"__dict__": map(dict.copy, map(DICT_OF, records))}
     if issubclass(cls, BaseModel):
         state["__pydantic_fields_set__"] = map(set.copy, map(FIELDS_SET_OF, records))
         for name in ("__pydantic_extra__", "__pydantic_private__"):
-            state[name] = [None if one is None else {**one} for one in map(attrgetter(name), records)]
+            state[name] = [None if mapping is None else {**mapping} for mapping in map(attrgetter(name), records)]
     for name, values in state.items() if cls.__dictoffset__ else ():
-        exhaust(map(object.__setattr__, made, repeat(name), values))
-    return made
+        exhaust(map(object.__setattr__, clones, repeat(name), values))
+    return clones
 
 
 def _copy_of_view(view: memoryview) -> memoryview:
-    if kind_of(view.obj) == "array":  # a cast knows only the simplest of its formats
+    if kind_of(view.obj) == "array":  # `memoryview.cast` supports only the simplest numpy formats
         return memoryview(sys.modules["numpy"].array(view))
     return memoryview(bytearray(view.tobytes())).cast(view.format[-1], view.shape)  # type: ignore[call-overload,no-any-return]
 
 
 def _shallow(value: Any) -> Any:
+    """Return a shallow copy, even of a container subclass for which `copy.copy` fails."""
     try:
         return copy.copy(value)
     except (TypeError, AttributeError, RuntimeError, NotImplementedError):
         # A subclass that is read-only, or whose constructor needs arguments, cannot be filled the usual way.
         base: Any = next((base for base in (dict, list, set, deque) if isinstance(value, base)), object)
-        made: Any = base.__new__(type(value))
+        clone: Any = base.__new__(type(value))
         if base is not object:
-            base.__init__(made, value, *([value.maxlen] if base is deque else []))
+            base.__init__(clone, value, *([value.maxlen] if base is deque else []))
         for name, attribute in attributes_of(value).items():
-            object.__setattr__(made, name, attribute)
-        return made
+            object.__setattr__(clone, name, attribute)
+        return clone

@@ -1,4 +1,11 @@
-"""Sorts a set wherever it becomes a sequence or text. Its own order differs from process to process."""
+"""Sorts a set wherever it becomes a sequence or text, because its own order differs from process to process.
+
+Without this, equal inputs would have different JSON and digests. Pydantic and string formatting iterate over sets
+themselves, so `with_sorted_sets` hands them *stand-ins*: instances of set subclasses that iterate in sorted order.
+
+Releases up to 0.3.0 did not sort. To recognize the runs that they started, `unsorted` and `Reordered` reproduce the
+JSON that those releases would have written.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +24,11 @@ from osprotocol._values.inspection.traversal import classes_in
 T = TypeVar("T")
 SETS: Final = frozenset((set, frozenset))
 _is_sorting = ContextVar("osprotocol_sorts_sets", default=True)
+"""False inside a call of `unsorted`."""
 
 
 def in_order(items: Iterable[T]) -> Iterable[T]:
-    """Return the members of a set in an order that is the same in every process, and anything else as it is."""
+    """Return a set's members in an order that is the same in every process. Return any other iterable unchanged."""
     if not isinstance(items, set | frozenset):
         return items
     members: list[Any] = list(items)
@@ -34,13 +42,21 @@ def _rank(member: Any) -> tuple[Any, ...]:
 
 
 class _InOrder:
-    """Makes a set iterate and print in order. To pydantic it stays a set, so a union chooses the same member."""
+    """A mixin that makes a set iterate and print in sorted order.
+
+    To pydantic the stand-in is still a set, so a union chooses the same member for it.
+
+    Attributes:
+        members: the members in sorted order, with any sets inside them replaced by stand-ins too.
+        original: the set that this one stands for.
+    """
 
     members: Iterable[Any] = ()
     original: Any = None
 
     def __iter__(self: Any) -> Iterator[Any]:
-        # A validator may have changed it, or made another one of its class.
+        # A validator may have changed this set or created another of its class, in which case `members` does not apply.
+        # `set(self)` reads the members directly, without calling this method.
         plain = set(self)
         return iter(self.members if plain == self.original else in_order(plain))
 
@@ -49,65 +65,83 @@ class _InOrder:
 
 
 _IN_ORDER: Final[dict[type, Any]] = {cls: type(cls.__name__, (_InOrder, cls), {}) for cls in SETS}
+"""The stand-in classes for `set` and `frozenset`, which have the same names as those."""
 
 
 def with_sorted_sets(value: Any, *, in_records: bool = True) -> Any:
-    """Return a stand-in to validate, write or print, whose sets are in order. What holds a set is copied."""
-    made_by_id: dict[int, tuple[Any, Any]] = {}
+    """Return a version of a value whose sets iterate in sorted order, to validate, write or print.
+
+    The value is not changed: each container that holds a set is copied. With ``in_records=False``, the sets inside
+    models and dataclasses are left alone. Inside `unsorted`, the value itself is returned.
+    """
+    # Each entry has the original, which keeps its id from being reused, and then its replacement.
+    result_by_id: dict[int, tuple[Any, Any]] = {}
 
     def visit(depth: int, part: Any) -> Any:
-        if id(part) not in made_by_id:
-            made_by_id[id(part)] = part, part  # it may contain itself
+        if id(part) not in result_by_id:
+            result_by_id[id(part)] = part, part  # ends the recursion if the part contains itself
             if depth <= limits.JSON_DEPTH and SETS & classes_in(part):
-                made_by_id[id(part)] = part, _stand_in(part, partial(visit, depth + 1), in_records)
-        return made_by_id[id(part)][1]
+                result_by_id[id(part)] = part, _stand_in(part, partial(visit, depth + 1), in_records)
+        return result_by_id[id(part)][1]
 
     try:
         return visit(0, value) if _is_sorting.get() else value
     finally:
-        made_by_id.clear()  # `visit` refers to itself, and would keep them
+        result_by_id.clear()  # `visit` is in a reference cycle, which would keep the values alive
 
 
 def _stand_in(value: Any, visit: Callable[[Any], Any], in_records: bool) -> Any:
+    """Return the stand-in for a set, or a copy of a container or record with `visit` applied to each part."""
     cls = type(value)
     is_record = in_records and kind_of(value) == "record"
     if not (is_record or (cls in SETS and value) or isinstance(value, tuple | list | deque | dict)):
         return value
     if cls is list and not in_records and {"record"} == set(map(kind_of_class, set(map(type, value)))):
-        return value  # without a call for each
+        return value  # a shortcut that avoids visiting each record
     parts = {key: part if type(part) in SCALARS else visit(part) for key, part in parts_of(in_order(value))}
     if isinstance(value, tuple):
         return tuple.__new__(cls, parts.values())
     if cls in SETS:
-        made = _IN_ORDER[cls](value)
-        made.members, made.original = list(parts.values()), value
-        return made
-    made = copy(value)
+        replacement = _IN_ORDER[cls](value)
+        replacement.members, replacement.original = list(parts.values()), value
+        return replacement
+    replacement = copy(value)
     for key, part in parts.items():
-        (set_field if is_record else cls.__setitem__)(made, key, part)
-    return made
+        (set_field if is_record else cls.__setitem__)(replacement, key, part)
+    return replacement
 
 
 def is_stand_in(cls: type) -> bool:
-    """Return whether a class is that of a set from `with_sorted_sets`, whose `copy` is an ordinary one."""
+    """Return whether a class is that of a stand-in set. The `copy` method of such a set returns an ordinary one."""
     return issubclass(cls, _InOrder)
 
 
 def unsorted(function: Callable[..., T], *arguments: Any) -> T:
-    """Call a function that writes values as the releases up to 0.3.0 did: with each set in its own order."""
+    """Call a function with sorting turned off, so that it writes sets as releases up to 0.3.0 did."""
     context = copy_context()
     context.run(_is_sorting.set, False)
     return context.run(function, *arguments)
 
 
 class Reordered(bytes):
-    """The JSON of an input that sorting has changed. A stored run or digest may have the `former` one."""
+    """The JSON of an input whose sets were put in a different order by sorting.
+
+    Attributes:
+        former: the JSON without sorting, which a run or digest from a release up to 0.3.0 may have.
+    """
 
     former: bytes
 
 
 def with_former(data: bytes, dump: Callable[[Any], tuple[bytes, Any]], value: Any) -> bytes:
-    """Return the JSON that `dump` has made of a value, as `Reordered` if it is."""
+    """Return `data` as a `Reordered` if the value's JSON is different without sorting, and otherwise unchanged.
+
+    Args:
+        data: the value's JSON with sorted sets.
+        dump: the `Codec.dump` that wrote `data`. It is called again with sorting turned off.
+        value: the input.
+    """
+    # `dump` calls this function again, and the first test ends that recursion.
     if _is_sorting.get() and (former := unsorted(dump, value)[0]) != data:
         data = Reordered(data)
         data.former = former
@@ -115,5 +149,5 @@ def with_former(data: bytes, dump: Callable[[Any], tuple[bytes, Any]], value: An
 
 
 def former_of(data: bytes) -> bytes:
-    """Return an input as the releases up to 0.3.0 would write it in this process."""
+    """Return an input's JSON as releases up to 0.3.0 would write it in this process."""
     return data.former if isinstance(data, Reordered) else data
