@@ -1,6 +1,29 @@
-"""Whether a workflow's code still refers to a step, by the names in its functions. In doubt, it does.
+"""Guesses which steps, workflows and requests a workflow's code can still call, without running that code.
 
-The answer can miss a step that is looked up by a computed name. `Matcher.take_lent` catches its call.
+**The right answer** has the name of an operation if, and only if, some execution of the workflow could call that
+operation. A step's name is the one in the journal: ``"billing.charge"`` for ``@step(name="billing.charge")``. A
+request's name is its prompt. The body of a step or task does not count, since it cannot call operations of this run.
+
+Only running the code could give that answer. The search gives a set for membership tests, and prefers a name too many
+to a name too few: it ignores control flow, and includes every word of the code, such as attributes and messages.
+
+**The stages** repeat until no new value turns up:
+
+1. *Follow* the values that need no name: closures, defaults, the members of small containers, the parts of methods.
+2. *Read* the words of each function of the user among them, and collect the namespaces of modules, classes and objects.
+3. *Look up* every word in every namespace. ``shop.charge`` is two words, and nothing records that they belong together.
+
+**If a name is wrongly included,** the run stops for a person more often than necessary: a mismatch after a renamed step
+offers no ``accept``, and a step with ``name=`` does not get the record that has its function's name. One caller becomes
+more lenient: a new call may take the position of an interrupted step, which is then never executed again.
+
+**If a name is wrongly missing,** a record may go to another call: a person may ``accept`` the mismatch, or a step gets
+the record that has its function's name. If the code makes the accepted call after all, `Matcher.take_lent` notices, and
+a person decides. A call that would have displaced an interrupted step stops the run instead.
+
+The search misses a step behind a computed name (``getattr(shop, f"charge_{kind}")``), a property, a keyword-only
+default, a keyword of a `partial`, a large container, or the global variables of a library's function.
+`tests/introspection/test_references.py` has a row for each rule and each known error.
 """
 
 from __future__ import annotations
@@ -8,19 +31,29 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
-from types import CodeType, FunctionType, MethodType, ModuleType
+from types import CodeType, FunctionType, MethodType, ModuleType, NoneType
 from typing import Any
 
 from osprotocol._introspection.closures import cells_of
 from osprotocol._introspection.user_code import is_users
 
-_MEMBERS = 1_000
-"""A larger container is data, and not a table of steps."""
+MAX_MEMBERS = 1_000
+"""A larger container is taken for data, and not for a table of steps."""
+_SCALARS = frozenset((str, int, float, bool, NoneType))
+_CONTAINERS = (dict, list, tuple, set, frozenset)
+_BOUND_CALLABLES = (MethodType, staticmethod, classmethod, partial)
+_PARTS_OF_BOUND_CALLABLES = ("__func__", "__self__", "func", "args")
 
 
 @dataclass(frozen=True)
 class Classifier:
-    """What the search has to know about values, from the layers above this package."""
+    """What the search has to know about values, from the layers above this package.
+
+    Attributes:
+        workflow_class: the class of workflows and tasks.
+        is_library: returns whether the module with a name belongs to a library, whose code is not read.
+        attributes_of: returns the attributes that an object stores; None for data, such as a date or an array.
+    """
 
     workflow_class: type[Any]
     is_library: Callable[[str], bool]
@@ -28,79 +61,119 @@ class Classifier:
 
 
 def referenced_names(function: Callable[..., Any], classifier: Classifier, skipped: str) -> set[str]:
-    """Return the names that a function and its helpers use, except inside steps and the function named `skipped`."""
-    return _NameSearch(classifier, skipped).names_from(function)
+    """Return the names of the steps, workflows and functions that a function can reach, and the words in their code.
+
+    Args:
+        function: the workflow's function.
+        classifier: tells the kinds of values apart.
+        skipped: the name of a function whose code is not read; empty for none. It is that of the step which is being
+            called: ``ctx.step(checkout)`` makes a plain function a step, and what that calls is no operation any more.
+    """
+    search = _Search(classifier, skipped)
+    values: list[Any] = [function]
+    while values:
+        search.follow(values)
+        values = search.look_up_words()
+    return search.names()
 
 
-class _NameSearch:
-    """Follows what code can reach: it looks up each word of the code in each namespace, until nothing is new."""
+class _Search:
+    """The state of one search. It executes none of the user's code, not even a property or a lazy object's proxy."""
 
     def __init__(self, classifier: Classifier, skipped: str) -> None:
         self._classifier = classifier
         self._skipped = skipped
+        self._visited: dict[int, Any] = {}  # holds the values, so that their ids are not used again
         self._words: set[str] = set()
         self._namespaces: list[Mapping[str, Any]] = []
-        self._callees: set[str] = set()
-        self._aliases: set[str] = set()  # the names of functions whose steps may have other names
-        self._seen: dict[int, Any] = {}
+        self._callee_names: set[str] = set()
+        self._step_function_names: set[str] = set()
 
-    def names_from(self, function: Callable[..., Any]) -> set[str]:
-        """Return the names of the steps, workflows and functions that it reaches, and the other words in its code."""
-        pending: list[Any] = [function]
-        while pending:
-            self._visit_all(pending)
-            named = (space.get(word) for space in self._namespaces for word in self._words.intersection(space))
-            pending = list(filter(self._is_new, named))
-        return self._callees | (self._words - self._aliases)
-
-    def _is_new(self, value: Any) -> bool:
-        return id(value) not in self._seen and type(value) not in (str, int, float, bool, type(None))
-
-    def _visit_all(self, pending: list[Any]) -> None:
+    def follow(self, values: Iterable[Any]) -> None:
+        """Visit some values, and all values that they hold without a name (stages 1 and 2)."""
+        pending = list(values)
         while pending:
             value = pending.pop()
             if self._is_new(value):
-                self._seen[id(value)] = value
+                self._visited[id(value)] = value
                 pending += self._visit(value)
 
+    def look_up_words(self) -> list[Any]:
+        """Return the unvisited values that any word so far names in any namespace so far (stage 3)."""
+        values = (namespace.get(word) for namespace in self._namespaces for word in self._words.intersection(namespace))
+        return [value for value in values if self._is_new(value)]
+
+    def names(self) -> set[str]:
+        """Return the result of the search."""
+        # Words count, because a prompt is a string, and a function may import a step in its body. But if `charge` is
+        # known to be the step "billing.charge", the word is no evidence of a step that is named "charge".
+        return self._callee_names | (self._words - self._step_function_names)
+
+    def _is_new(self, value: Any) -> bool:
+        return id(value) not in self._visited and type(value) not in _SCALARS
+
     def _visit(self, value: Any) -> Iterable[Any]:
-        """Note the names and the namespace of a value, and return what it holds without a name."""
+        """Note the name, the words and the namespaces of a value. Return the values that it holds without a name."""
         cls = type(value)  # `isinstance` would evaluate a lazy object
         if issubclass(cls, self._classifier.workflow_class):
-            self._callees.add(value.name)
-            return () if value._is_task else (value.function,)
+            return self._visit_workflow(value)
         if cls is FunctionType:
             return self._visit_function(value)
-        if cls in (MethodType, staticmethod, classmethod, partial):
-            return [getattr(value, name, None) for name in ("__func__", "__self__", "func", "args")]
-        if cls in (dict, list, tuple, set, frozenset):
+        if cls in _BOUND_CALLABLES:  # `shop.charge` as a value; `partial(retrying, charge)`
+            return [getattr(value, part, None) for part in _PARTS_OF_BOUND_CALLABLES]
+        if cls in _CONTAINERS:  # `STEPS[kind]` may be any member
             members = value.values() if cls is dict else value
-            return members if len(members) <= _MEMBERS else ()
-        if cls is ModuleType:
+            return members if len(members) <= MAX_MEMBERS else ()
+        if cls is ModuleType:  # `billing.charge`
             self._namespaces.append(vars(value))
-        elif issubclass(cls, type):
+            return ()
+        if issubclass(cls, type):  # `Shop.charge`, which a base class may define
             self._namespaces += map(vars, value.__mro__)
-        elif (attributes := self._classifier.attributes_of(value)) is not None:
-            self._namespaces.append(attributes)
-            return cls, attributes.get("__wrapped__")
-        return ()
+            return ()
+        return self._visit_instance(value)
+
+    def _visit_workflow(self, workflow: Any) -> Iterable[Any]:
+        """Follow ``ctx.run(child)`` into the child's code. A task's code is the body of a step, and is not read."""
+        self._callee_names.add(workflow.name)
+        return () if workflow._is_task else (workflow.function,)
 
     def _visit_function(self, function: FunctionType) -> Iterable[Any]:
+        """Stop at a step, and read a helper such as ``await checkout(ctx)``."""
         step = vars(function).get("__osp_step__")
         if step is not None:
-            self._callees.add(step.options.name)
-            self._aliases.add(function.__name__)
+            self._callee_names.add(step.options.name)
+            self._step_function_names.add(function.__name__)
             return ()
-        self._callees.add(function.__name__)
-        is_users_code = is_users(function.__code__.co_filename)
-        if is_users_code and not self._classifier.is_library(str(function.__module__)):
+        self._callee_names.add(function.__name__)  # `ctx.step(function)` makes it a step with this name
+        if self._is_written_by_user(function):
             self._words.update(_words_in(function.__code__, self._skipped))
             self._namespaces.append(function.__globals__)
+        # A library's function is followed too: the wrapper of a decorator has the user's function in its closure.
         return [*(cell.cell_contents for _, cell in cells_of(function)), function.__defaults__]
+
+    def _is_written_by_user(self, function: FunctionType) -> bool:
+        return is_users(function.__code__.co_filename) and not self._classifier.is_library(str(function.__module__))
+
+    def _visit_instance(self, instance: Any) -> Iterable[Any]:
+        """Prepare for ``shop.charge``, which is an attribute of the instance or a method of its class."""
+        attributes = self._classifier.attributes_of(instance)
+        if attributes is None:
+            return ()
+        self._namespaces.append(attributes)
+        return type(instance), attributes.get("__wrapped__")  # a decorator may be an object, as `functools.cache` is
 
 
 def _words_in(code: CodeType, skipped: str) -> Iterator[str]:
-    if code.co_name != skipped:
-        yield from (code.co_name, *code.co_names)
-        for one in code.co_consts:
-            yield from _words_in(one, skipped) if type(one) is CodeType else (one,) if type(one) is str else ()
+    """Yield the names of some code and of its inner functions, the globals and attributes they use, and their strings.
+
+    Strings count because of prompts, and because of ``getattr(shop, "charge")``.
+    """
+    if code.co_name == skipped:
+        return
+    yield code.co_name
+    yield from code.co_names
+    for constant in code.co_consts:
+        if type(constant) is CodeType:
+            yield from _words_in(constant, skipped)
+        elif type(constant) is str:
+            yield constant
