@@ -1,7 +1,9 @@
-"""Tells from the bytecode of a function what it does with the result of `ctx.wait_for_approval`.
+"""Guesses from the bytecode of a function what it does with the result of `ctx.wait_for_approval`.
 
-These are heuristics. A dropped result that is missed stops nothing, and a verdict that is wrongly thought to be read
-later causes a warning instead of a question.
+An `Approval` is always true, so code must read its *verdict*: ``.approved``, ``.outcome`` or ``.require()``.
+
+A dropped result that is missed stops nothing, and a verdict that is wrongly thought to be read later
+causes a warning instead of a question.
 """
 
 from __future__ import annotations
@@ -19,11 +21,13 @@ from osprotocol._introspection.bytecode import (
     line_of,
     reachable_after,
 )
-from osprotocol._introspection.call_sites import Call
+from osprotocol._introspection.call_sites import CallSite
 
 _VERDICTS = frozenset(("approved", "outcome", "require"))
 _TESTS = ("TO_BOOL", "UNARY_NOT", "POP_JUMP")
+"""The prefixes of the instructions that test whether a value is true."""
 _INLINE_CODE = ("<listcomp>", "<setcomp>", "<dictcomp>", "<genexpr>", "<lambda>")
+"""The names of code that has a frame of its own, although it reads like a part of the function around it."""
 
 
 class Use(Enum):
@@ -34,11 +38,12 @@ class Use(Enum):
     ONLY_TESTED = auto()
     """It goes to an `if` or a `not`, directly or through a local variable that has no other use."""
     KEPT = auto()
+    """Any other use, and any that cannot be told."""
 
 
-def use_of_result(call: Call) -> Use:
-    """Return what the calling function does with the result of a call. One that it awaits later counts as kept."""
-    _, code, offset = call
+def use_of_result(site: CallSite) -> Use:
+    """Return what the calling function does with the result of a call; `KEPT` if it awaits the call only later."""
+    _, code, offset = site
     following = instructions_from(code, offset + 1)
     if following[0].opname != "GET_AWAITABLE":
         return Use.KEPT
@@ -53,7 +58,11 @@ def use_of_result(call: Call) -> Use:
 
 
 def is_dropped_by(stack: Sequence[FrameType]) -> bool:
-    """Return whether frames that await an operation only pass its result on to an `await` that is a statement."""
+    """Return whether the frames that await an operation only return its result, up to an `await` that drops it.
+
+    Args:
+        stack: those frames, from the outermost.
+    """
     for frame in reversed(stack):
         send = last_before(frame.f_code, frame.f_lasti, "SEND")
         consumer = "" if send is None else _consumer_at(frame.f_code, send.argval).opname
@@ -69,26 +78,32 @@ def _consumer_at(code: CodeType, offset: int) -> dis.Instruction:
 
 
 def _is_only_tested(code: CodeType, store: dis.Instruction) -> bool:
-    """Return whether a value is only tested, until its variable gets another."""
+    """Return whether the value that an instruction stores is only tested, until its variable gets another value."""
     variable = _variables_of(store)[0]
-    others = {
+    offsets_keeping_value = {
         instruction.offset
         for instruction in instructions_of(code)
         if not (instruction.opname == "STORE_FAST" and instruction.argval == variable)
     }
-    for instruction in (store, *reachable_after(code, store.offset, others)):
-        loaded = _variables_of(instruction) if "LOAD_FAST" in instruction.opname else ()
-        if instruction.opname.startswith("STORE_FAST"):
-            loaded = loaded[1:]
-        if variable in loaded[:-1]:
+    for instruction in (store, *reachable_after(code, store.offset, offsets_keeping_value)):
+        loaded = _loaded_by(instruction)
+        if variable in loaded[:-1]:  # the next instruction can test only the value that was loaded last
             return False
         if variable in loaded and not instructions_from(code, instruction.offset + 1)[0].opname.startswith(_TESTS):
             return False
     return True
 
 
+def _loaded_by(instruction: dis.Instruction) -> Sequence[str]:
+    """Return the local variables that an instruction loads. ``STORE_FAST_LOAD_FAST`` stores the first that it names."""
+    if "LOAD_FAST" not in instruction.opname:
+        return ()
+    variables = _variables_of(instruction)
+    return variables[1:] if instruction.opname.startswith("STORE_FAST") else variables
+
+
 def _variables_of(instruction: dis.Instruction) -> Sequence[str]:
-    """Since Python 3.13, one instruction can name two variables."""
+    """Return the variables that an instruction names. Since Python 3.13, that can be two."""
     return instruction.argval if isinstance(instruction.argval, tuple) else (instruction.argval,)
 
 

@@ -1,4 +1,7 @@
-"""Follows the control flow of a function through its bytecode, in the same way on every supported Python."""
+"""Reads the instructions, names and constants of compiled code, in the same way on every supported Python.
+
+An *offset* is the position of an instruction in the bytecode, as in a frame's ``f_lasti``.
+"""
 
 from __future__ import annotations
 
@@ -7,24 +10,47 @@ from collections.abc import Container, Iterator
 from functools import lru_cache
 from types import CodeType
 
-_SKIPPED_OPCODES = ("NOP", "EXTENDED_ARG", "NOT_TAKEN")
-_JUMPS = frozenset((*dis.hasjrel, *dis.hasjabs))
-_ALWAYS_JUMPS = ("JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT")
-_LEAVES = ("RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS", "RERAISE")
+_NO_EFFECT = ("NOP", "EXTENDED_ARG", "NOT_TAKEN")
+_JUMP_OPCODES = frozenset((*dis.hasjrel, *dis.hasjabs))
+_UNCONDITIONAL_JUMPS = ("JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT")
+_EXITS = ("RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS", "RERAISE")
+
+
+def codes_in(code: CodeType) -> Iterator[CodeType]:
+    """Yield a code object, and those of the functions, classes and comprehensions in it, at any depth."""
+    yield code
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from codes_in(constant)
+
+
+def first_name_in(code: CodeType) -> str | None:
+    """Return the first global or attribute that some code uses: ``"step"`` for ``lambda: ctx.step(...)``."""
+    return code.co_names[0] if code.co_names else None
+
+
+def has_string(code: CodeType, text: str) -> bool:
+    """Return whether a string is a constant of some code, of the code in it, or in one of their tuples and sets."""
+    constants: list[object] = [code]
+    for constant in constants:
+        if constant == text:
+            return True
+        if isinstance(constant, CodeType):
+            constants += constant.co_consts
+        elif isinstance(constant, tuple | frozenset):
+            constants += constant
+    return False
+
+
+def raw_bytecode(code: CodeType) -> bytes:
+    """Return the instructions of a function as bytes. They depend on the version of Python."""
+    return code.co_code
 
 
 @lru_cache(maxsize=256)
 def instructions_of(code: CodeType) -> tuple[dis.Instruction, ...]:
     """Return the instructions of a function, without those that have no effect."""
-    return tuple(instruction for instruction in dis.Bytecode(code) if instruction.opname not in _SKIPPED_OPCODES)
-
-
-def codes_in(code: CodeType) -> Iterator[CodeType]:
-    """Yield a code object and all that are nested in it."""
-    yield code
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from codes_in(constant)
+    return tuple(instruction for instruction in dis.Bytecode(code) if instruction.opname not in _NO_EFFECT)
 
 
 def instructions_from(code: CodeType, offset: int) -> list[dis.Instruction]:
@@ -33,7 +59,7 @@ def instructions_from(code: CodeType, offset: int) -> list[dis.Instruction]:
 
 
 def last_before(code: CodeType, offset: int, opname: str) -> dis.Instruction | None:
-    """Return the last instruction of a kind that stands at or before an offset, if there is one."""
+    """Return the last instruction of a kind that stands at or before an offset; None if there is none."""
     earlier = (instruction for instruction in reversed(instructions_of(code)) if instruction.offset <= offset)
     return next((instruction for instruction in earlier if instruction.opname == opname), None)
 
@@ -44,7 +70,13 @@ def line_of(instruction: dis.Instruction) -> int | None:
 
 
 def reachable_after(code: CodeType, offset: int, within: Container[int]) -> Iterator[dis.Instruction]:
-    """Yield the instructions that can follow the one at an offset if nothing raises, and stay `within` some offsets."""
+    """Yield the instructions that can be executed after the one at an offset, if nothing raises.
+
+    Args:
+        code: of the function.
+        offset: of the instruction at which the paths begin.
+        within: the offsets that a path may visit. It ends at any other.
+    """
     pending, visited = [offset + 1], set[int]()
     while pending:
         for instruction in instructions_from(code, pending.pop()):
@@ -52,7 +84,7 @@ def reachable_after(code: CodeType, offset: int, within: Container[int]) -> Iter
                 break
             visited.add(instruction.offset)
             yield instruction
-            if instruction.opcode in _JUMPS:
+            if instruction.opcode in _JUMP_OPCODES:
                 pending.append(instruction.argval)
-            if instruction.opname in _ALWAYS_JUMPS or instruction.opname in _LEAVES:
+            if instruction.opname in _UNCONDITIONAL_JUMPS or instruction.opname in _EXITS:
                 break

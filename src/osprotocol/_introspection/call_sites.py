@@ -1,4 +1,4 @@
-"""The source location at which a context operation was called."""
+"""Notes where the user's code has called a context operation, cheaply enough to do that for every call."""
 
 from __future__ import annotations
 
@@ -6,18 +6,27 @@ import sys
 from types import CodeType
 from typing import TypeAlias
 
-Call: TypeAlias = tuple[str, CodeType, int]
-"""The name of a context operation, and the instruction that called it. The line is looked up only for a message."""
+CallSite: TypeAlias = tuple[str, CodeType, int]
+"""The name of a context operation, the code that called it, and the offset of the calling instruction.
+
+Every step makes one, so it is a plain tuple, and its line is looked up only for a message.
+"""
 
 
-def called(name: str) -> Call:
-    """Return the call of the context method that calls this function."""
+def called(name: str) -> CallSite:
+    """Return the site from which the caller of this function was called.
+
+    Call it directly in the method of the context, since a helper in between would be taken for the user's code.
+
+    Args:
+        name: of that method, as the user writes it: ``"ctx.now"``.
+    """
     frame = sys._getframe(2)
     return name, frame.f_code, frame.f_lasti
 
 
-def location_of(call: Call) -> str:
-    """Return the file and line of a call."""
-    _, code, instruction = call
-    lines = (line for start, end, line in code.co_lines() if start <= instruction < end and line is not None)
+def location_of(site: CallSite) -> str:
+    """Return a call site as ``file:line``. If its instruction has no line, that is the first line of the function."""
+    _, code, offset = site
+    lines = (line for start, end, line in code.co_lines() if start <= offset < end and line is not None)
     return f"{code.co_filename}:{next(lines, code.co_firstlineno)}"

@@ -15,7 +15,8 @@ from itertools import takewhile
 from types import FrameType, MemberDescriptorType
 from typing import Any, NamedTuple, TypeAlias
 
-_OF_LITERALS = ("LOAD_", "BUILD_TUPLE")
+_PLAIN_TESTS = ("LOAD_", "BUILD_TUPLE")
+"""What ``errors.Timeout`` and ``(KeyError, OSError)`` are made of."""
 _JOINS = ("BUILD_LIST", "LIST_EXTEND", "LIST_APPEND", "LIST_TO_TUPLE", "CALL_INTRINSIC_1", "BINARY_OP")
 """What else ``(*ERRORS, OSError)`` and ``ERRORS + (OSError,)`` are made of."""
 
@@ -24,7 +25,9 @@ Test: TypeAlias = tuple[dis.Instruction, ...]
 
 
 class Clauses(NamedTuple):
-    """The `except` clauses of a `try` statement, or its `finally` block. Without a frame, only spelling counts.
+    """The `except` clauses of a `try` statement, or its `finally` block.
+
+    The methods take the frame in which to look up names. With None, only the spelling of a clause counts.
 
     Attributes:
         tests: of the clauses that may be resolved.
@@ -52,16 +55,16 @@ def clauses_in(handler: Sequence[dis.Instruction]) -> Clauses:
         if rest[0].opname != "CHECK_EXC_MATCH":
             return Clauses(tuple(tests), has_other=True)
         tests.append(test)
-        otherwise = next(instruction.argval for instruction in rest if instruction.opname.startswith("POP_JUMP"))
-        handler = [instruction for instruction in handler if instruction.offset >= otherwise]
-        if handler[0].opname == "RERAISE":
+        next_clause = next(instruction.argval for instruction in rest if instruction.opname.startswith("POP_JUMP"))
+        handler = [instruction for instruction in handler if instruction.offset >= next_clause]
+        if handler[0].opname == "RERAISE":  # no clause has matched
             return Clauses(tuple(tests), has_other=False)
 
 
 def _may_be_resolved(instruction: dis.Instruction) -> bool:
     if instruction.opname == "BINARY_OP":
         return instruction.argrepr == "+"
-    return instruction.opname.startswith((*_OF_LITERALS, *_JOINS))
+    return instruction.opname.startswith((*_PLAIN_TESTS, *_JOINS))
 
 
 def _is_joined(test: Test) -> bool:
@@ -69,10 +72,11 @@ def _is_joined(test: Test) -> bool:
 
 
 def _catches(test: Test, kind: type[BaseException], frame: FrameType | None) -> bool:
-    bases = kind.__mro__[:-1]
+    bases = kind.__mro__[:-1]  # without `object`
     classes = _resolve(test, frame)
     if classes is None:
-        return _is_joined(test) or any(instruction.argval == base.__name__ for instruction in test for base in bases)
+        is_spelled = any(instruction.argval == base.__name__ for instruction in test for base in bases)
+        return is_spelled or _is_joined(test)  # tuples that are joined may hold anything
     return any(caught is base for caught in classes for base in bases)
 
 
@@ -105,6 +109,7 @@ def _variables(load: dis.Instruction, frame: FrameType) -> list[object]:
 
 
 def _plain_attribute(owner: object, name: str) -> object:
+    """Return a stored attribute. For a property, return the descriptor, which no clause can catch."""
     value = inspect.getattr_static(owner, name)
     is_slot = type(value) is MemberDescriptorType and not issubclass(type(owner), type)
     return value.__get__(owner) if is_slot else value

@@ -44,6 +44,7 @@ def _linked_errors(error: BaseException, spared: BaseException | None) -> Iterat
 
 
 def _clear_if_finished(frame: FrameType) -> bool:
+    """Delete the variables of a frame whose code has ended, and return whether it has."""
     if sys.version_info >= (3, 13):
         with suppress(RuntimeError):  # it is executing or suspended
             frame.clear()

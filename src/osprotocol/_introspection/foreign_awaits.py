@@ -1,20 +1,26 @@
-"""Describes awaits of anything but context operations: what suspended code waits for, and at which line."""
+"""Describes *foreign awaits*, those of anything but a context operation: what code waits for, and at which line."""
 
 from __future__ import annotations
 
 import asyncio
-import types
 from collections.abc import Iterable, Iterator
+from types import CoroutineType, FrameType, GeneratorType
 from typing import Any
 
+from osprotocol._introspection.stacks import current_line
 from osprotocol._introspection.user_code import is_users_frame
 from osprotocol.errors import ForeignAwaitError
 
-_STARTS = frozenset(("Workflow.start", "Run.start", "Client.start", "Client.start_many"))
+_STARTING_METHODS = frozenset(("Workflow.start", "Run.start", "Client.start", "Client.start_many"))
 
 
 def name_of_awaited(coroutine: Any, awaited: Any) -> str:
-    """Return in words what a suspended coroutine waits for."""
+    """Return in words what a suspended coroutine waits for.
+
+    Args:
+        coroutine: the suspended code.
+        awaited: what it has yielded to the event loop, usually a future.
+    """
     if _is_starting_a_run(coroutine):
         return ForeignAwaitError._START
     if awaited is None:
@@ -24,10 +30,15 @@ def name_of_awaited(coroutine: Any, awaited: Any) -> str:
     return f"a {type(awaited).__name__} that is not from its context (asyncio.sleep, asyncio.gather, a socket, ...)"
 
 
+def _is_starting_a_run(coroutine: Any) -> bool:
+    frames = _directly_awaited_frames(coroutine)
+    return any(frame.f_code.co_qualname in _STARTING_METHODS and not is_users_frame(frame) for frame in frames)
+
+
 def await_location(coroutine: Any) -> str:
-    """Return the file and line at which the user's code in a suspended coroutine waits."""
-    places = [f"{frame.f_code.co_filename}:{frame.f_lineno}" for frame in _frames(coroutine) if is_users_frame(frame)]
-    return places[-1] if places else "unknown"
+    """Return the ``file:line`` at which the user's innermost code in a suspended coroutine waits, or "unknown"."""
+    user_frames = [frame for frame in _directly_awaited_frames(coroutine) if is_users_frame(frame)]
+    return current_line(user_frames[-1]).location if user_frames else "unknown"
 
 
 def awaits_other_tasks(task: asyncio.Task[Any]) -> bool:
@@ -35,29 +46,30 @@ def awaits_other_tasks(task: asyncio.Task[Any]) -> bool:
     awaited = getattr(task, "_fut_waiter", None)
     if awaited is None or awaited.done():
         return False
-    if _are_tasks(getattr(awaited, "_children", (awaited,))):
-        return True
-    return any(
-        one.f_code is asyncio.TaskGroup.__aexit__.__code__
-        or (one.f_code is asyncio.wait.__code__ and one.f_locals["timeout"] is None and _are_tasks(one.f_locals["fs"]))
-        for one in _frames(task.get_coro())
-    )
+    futures = getattr(awaited, "_children", (awaited,))  # the future of `asyncio.gather` has children
+    return _are_tasks(futures) or any(map(_joins_tasks, _directly_awaited_frames(task.get_coro())))
+
+
+def _joins_tasks(frame: FrameType) -> bool:
+    """Return whether a frame is the end of a `TaskGroup`, or an `asyncio.wait` for tasks without a timeout."""
+    if frame.f_code is asyncio.wait.__code__:
+        return frame.f_locals["timeout"] is None and _are_tasks(frame.f_locals["fs"])
+    return frame.f_code is asyncio.TaskGroup.__aexit__.__code__
 
 
 def _are_tasks(futures: Iterable[object]) -> bool:
-    return all(isinstance(one, asyncio.Task) for one in futures)
+    return all(isinstance(future, asyncio.Task) for future in futures)
 
 
-def _is_starting_a_run(coroutine: Any) -> bool:
-    return any(frame.f_code.co_qualname in _STARTS and not is_users_frame(frame) for frame in _frames(coroutine))
+def _directly_awaited_frames(coroutine: Any) -> Iterator[FrameType]:
+    """Yield the frames of a suspended coroutine, from the outermost.
 
-
-def _frames(coroutine: Any) -> Iterator[types.FrameType]:
-    """Yield the frames of a suspended coroutine, from the outermost."""
+    Unlike `await_chain`, this stops at a wrapper such as that of a context operation, and at an asynchronous generator.
+    """
     while coroutine is not None:
         frame = getattr(coroutine, "cr_frame", None) or getattr(coroutine, "gi_frame", None)
         if frame is None:
             break
         yield frame
-        following = getattr(coroutine, "cr_await", None) or getattr(coroutine, "gi_yieldfrom", None)
-        coroutine = following if isinstance(following, types.CoroutineType | types.GeneratorType) else None
+        awaited = getattr(coroutine, "cr_await", None) or getattr(coroutine, "gi_yieldfrom", None)
+        coroutine = awaited if isinstance(awaited, CoroutineType | GeneratorType) else None

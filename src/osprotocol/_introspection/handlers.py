@@ -1,4 +1,9 @@
-"""Finds the exception handlers of a function in its bytecode: `finally` blocks, `except` clauses and `with` exits."""
+"""Finds the exception handlers of a function in its bytecode: `finally` blocks, `except` clauses and `with` exits.
+
+The *exception table* of a function maps ranges of offsets to the handlers that an exception jumps to. A handler in the
+source begins with ``PUSH_EXC_INFO``. The compiler protects its body with a second handler, which only restores the
+previous exception and raises again. So an instruction is inside a handler if its exceptions pass that *protector*.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,7 @@ from osprotocol._introspection.bytecode import instructions_from, instructions_o
 from osprotocol._introspection.except_clauses import Clauses, clauses_in
 
 _OPERATIONS = ("step", "run", "gather", "map", "first", "sleep", "log")
-"""The first of these operations ends a `finally` block during unwinding."""
+"""Methods of the context. They fail during unwinding, so a `finally` block that begins with one does nothing else."""
 
 
 class Unwinding(NamedTuple):
@@ -21,8 +26,8 @@ class Unwinding(NamedTuple):
     Attributes:
         managers: how many context managers are exited.
         async_managers: how many of them are exited with an await.
-        contexts: the variables on which a `finally` block begins with an operation.
-        with_operation: the handlers that begin in that way.
+        contexts: the names of the variables whose operation begins a handler: ``ctx`` in ``await ctx.step(...)``.
+        with_operation: the handlers that begin with such an operation.
         others: the other handlers.
     """
 
@@ -38,8 +43,10 @@ class Handler(NamedTuple):
 
     Attributes:
         offset: of its first instruction.
+        clauses: tell which exceptions it catches.
         is_finally: by its spelling, it may run after any exception.
         offsets: of the instructions that run while it handles an exception.
+        lines: of those instructions.
         awaits: those of its `lines` that await.
         guarded: the lines from which an exception leads to it.
     """
@@ -53,12 +60,21 @@ class Handler(NamedTuple):
     guarded: set[int | None]
 
 
+class _Jump(NamedTuple):
+    """The way of an exception from the instruction at the offset `source` to the handler at `target`."""
+
+    source: int
+    target: int
+
+
 @lru_cache(maxsize=1_024)
 def unwinding_at(code: CodeType, offset: int) -> Unwinding:
-    """Follow an exception from the instruction at an offset through the handlers around it."""
+    """Return the handlers that an exception passes if the instruction at an offset raises it."""
     table = _exception_table(code)
     managers = async_managers = 0
-    contexts, with_operation, others = list[str](), list[Clauses](), list[Clauses]()
+    contexts: list[str] = []
+    with_operation: list[Clauses] = []
+    others: list[Clauses] = []
     visited = set[int]()
     while offset not in visited and (entry := next((row for row in table if row.start <= offset < row.end), None)):
         visited.add(offset)
@@ -70,12 +86,17 @@ def unwinding_at(code: CodeType, offset: int) -> Unwinding:
         if handler[0].opname == "WITH_EXCEPT_START":
             managers += 1
             async_managers += handler[1].opname == "GET_AWAITABLE"
-        elif handler[0].opname.startswith(("LOAD_FAST", "LOAD_DEREF")) and handler[1].argval in _OPERATIONS:
+        elif _begins_with_operation(handler):
             contexts.append(handler[0].argval)
             with_operation.append(clauses_in(handler))
         else:
             others.append(clauses_in(handler))
     return Unwinding(managers, async_managers, tuple(contexts), tuple(with_operation), tuple(others))
+
+
+def _begins_with_operation(handler: Sequence[dis.Instruction]) -> bool:
+    loads_variable = handler[0].opname.startswith(("LOAD_FAST", "LOAD_DEREF"))
+    return loads_variable and handler[1].argval in _OPERATIONS
 
 
 def finally_blocks(code: CodeType) -> list[Handler]:
@@ -88,15 +109,14 @@ def handlers_in(code: CodeType) -> list[Handler]:
     """Return the `finally` blocks of a function, and the `except` clauses of each `try` statement."""
     instructions = instructions_of(code)
     target_by_offset = {offset: row.target for row in _exception_table(code) for offset in range(row.start, row.end)}
-    # The compiler protects the body of each handler with another one.
     handler_by_protector = {target_by_offset[handler.offset]: handler for handler in _empty_handlers(instructions)}
     for instruction in instructions:
         line = line_of(instruction)
-        for source, target in _jumps_of_exception(instruction.offset, target_by_offset):
-            handler = handler_by_protector.get(target)
+        for jump in _jumps_of_exception(instruction.offset, target_by_offset):
+            handler = handler_by_protector.get(jump.target)
             if handler is None:
                 continue
-            if source == handler.offset:  # the exception has only just entered it
+            if jump.source == handler.offset:  # the exception has only just entered it
                 handler.guarded.add(line)
                 continue
             handler.offsets.add(instruction.offset)
@@ -107,21 +127,24 @@ def handlers_in(code: CodeType) -> list[Handler]:
 
 
 def _exception_table(code: CodeType) -> list[Any]:
+    """Return the rows of a function's exception table, each with the offsets `start`, `end` and `target`."""
     table: list[Any] = dis.Bytecode(code).exception_entries  # type: ignore[attr-defined]
     return table
 
 
-def _jumps_of_exception(offset: int, target_by_offset: dict[int, int]) -> Iterator[tuple[int, int]]:
+def _jumps_of_exception(offset: int, target_by_offset: dict[int, int]) -> Iterator[_Jump]:
     """Yield the jumps from an instruction through the exception table, if every handler raised at once."""
     visited = set[int]()
     while offset in target_by_offset and offset not in visited:
         visited.add(offset)
-        yield offset, target_by_offset[offset]
+        yield _Jump(offset, target_by_offset[offset])
         offset = target_by_offset[offset]
 
 
 def _empty_handlers(instructions: Sequence[dis.Instruction]) -> Iterator[Handler]:
-    for index, first in enumerate(instructions, 1):
-        if first.opname == "PUSH_EXC_INFO" and instructions[index].opname != "WITH_EXCEPT_START":
-            clauses = clauses_in(instructions[index:])
-            yield Handler(first.offset, clauses, clauses.count_as_finally(None), set(), set(), set(), set())
+    """Yield the handlers that are not the exits of `with` blocks, with empty sets for `handlers_in` to fill."""
+    for body, first in enumerate(instructions, 1):
+        if first.opname == "PUSH_EXC_INFO" and instructions[body].opname != "WITH_EXCEPT_START":
+            clauses = clauses_in(instructions[body:])
+            is_finally = clauses.count_as_finally(None)
+            yield Handler(first.offset, clauses, is_finally, offsets=set(), lines=set(), awaits=set(), guarded=set())

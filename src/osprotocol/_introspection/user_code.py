@@ -1,4 +1,7 @@
-"""Tells the user's code from the code that runs it."""
+"""Tells the user's code from the code that runs it: osprotocol, `asyncio` and `concurrent.futures`.
+
+The libraries that the user calls count as the user's code here. `_foundation/packages.py` tells those apart.
+"""
 
 from __future__ import annotations
 
@@ -9,16 +12,19 @@ from types import FrameType
 
 from osprotocol._foundation.packages import module_of
 
-_PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
-_DRIVERS = tuple(os.path.dirname(str(module.__file__)) + os.sep for module in (asyncio, concurrent.futures))
+_OWN_FOLDER = os.path.dirname(os.path.dirname(__file__)) + os.sep
+_DRIVER_FOLDERS = tuple(os.path.dirname(str(module.__file__)) + os.sep for module in (asyncio, concurrent.futures))
 _RUNNING_MODULES = ("osprotocol.", "asyncio.", "concurrent.futures.")
 
 
 def is_users_frame(frame: FrameType) -> bool:
-    """Return whether a frame belongs to a user, or a library of theirs, and not to what runs their code."""
+    """Return whether a frame executes the user's code, by the name of its module."""
     return not f"{module_of(frame)}.".startswith(_RUNNING_MODULES)
 
 
 def is_users(file: str) -> bool:
-    """As `is_users_frame`, for where there is no frame. Stored digests depend on the answer, so it must not change."""
-    return not file.startswith((_PACKAGE, *_DRIVERS))
+    """Return whether a file has the user's code, by its path. Prefer `is_users_frame` if there is a frame.
+
+    Stored digests depend on the answer, so it must not change.
+    """
+    return not file.startswith((_OWN_FOLDER, *_DRIVER_FOLDERS))

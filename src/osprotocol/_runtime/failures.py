@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from osprotocol._foundation import debugger, limits
-from osprotocol._introspection.user_code import is_users_frame
+from osprotocol._introspection.tracebacks import user_entries_in
 from osprotocol.errors import RecordedTraceback, TerminalError
 
 _MEMBERS = 5
@@ -126,8 +126,7 @@ def _keep_users_frames(told: traceback.TracebackException, error: BaseException,
         described, raised = pending.pop()
         if described is None or raised is None:
             continue
-        frames = (frame for frame, _ in traceback.walk_tb(raised.__traceback__))
-        users_files = {frame.f_code.co_filename for frame in frames if is_users_frame(frame)}
+        users_files = {entry.file for entry in user_entries_in(raised.__traceback__)}
         described.stack[:] = [summary for summary in described.stack if summary.filename in users_files]
         has_frames = has_frames or bool(described.stack)
         cause = described.__cause__

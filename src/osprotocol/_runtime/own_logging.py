@@ -14,6 +14,7 @@ from osprotocol._foundation.packages import (
     is_installed,
     package_of,
 )
+from osprotocol._introspection.stacks import calling_module
 
 _FRONT_ENDS: Final = INSTRUMENTATION | {"logging", "loguru", "structlog"}
 """Packages that log for their callers."""
@@ -44,9 +45,7 @@ def enabling(original: Callable[..., bool], is_in_run: Callable[[], object]) -> 
             return True
         if level < lowest_level or not is_in_run() or not is_only_for_runs(self, level):
             return False
-        frame = sys._getframe(1)
-        while package_of(module := str(frame.f_globals.get("__name__"))) in _FRONT_ENDS and frame.f_back is not None:
-            frame = frame.f_back
+        module = calling_module(skipped_packages=_FRONT_ENDS)
         is_library = is_installed(module) or is_infrastructure(module)
         return not is_library or not application_packages.isdisjoint(map(package_of, (module, self.name)))
 

@@ -9,11 +9,11 @@ import re
 import traceback
 from collections.abc import Iterator
 from contextlib import suppress
-from types import FunctionType, TracebackType
+from types import TracebackType
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-from osprotocol._introspection.user_code import is_users_frame
+from osprotocol._introspection.tracebacks import TracebackEntry, build_traceback, user_entries_in
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, failed_items_of, text_of
 from osprotocol._text.alerts import Cause
 from osprotocol._values.redaction import redact_text
@@ -24,13 +24,6 @@ _MOST_ERRORS, _MOST_FRAMES = 30, 100
 _HEADING = "Traceback (most recent call last):\n"
 _GROUP_HEADING = "+ Exception Group Traceback"
 _FRAME = re.compile(r'^  File "(.+)", line (\d+),? in (.+)$', re.MULTILINE)
-
-
-class _Frame(NamedTuple):
-    file: str
-    line: int
-    function: str
-    module: str | None = None
 
 
 class FailedStep(NamedTuple):
@@ -57,7 +50,7 @@ def cause_of(error: BaseException) -> Cause:
             break
     recorded = error.__cause__ if "__osp_position__" in vars(error) else None
     copy = redacted_copy(recorded if isinstance(recorded, RecordedTraceback) and recorded in failed_steps else error)
-    places = [(frame.file, frame.line) for one in chain_of(copy) for frame in _frames_in(one.__traceback__)[-1:]]
+    places = [(frame.file, frame.line) for one in chain_of(copy) for frame in user_entries_in(one.__traceback__)[-1:]]
     return Cause(step, error_type, tuple(places), copy, tuple(failed_items_of(error)))
 
 
@@ -79,7 +72,7 @@ def redacted_copy(error: BaseException) -> BaseException:
         return _copy(error, set())
     except Exception:  # noqa: BLE001 - its class may override any attribute, and the failure must still be recorded
         plain = _stand_in(type(error).__qualname__, type(error).__module__, _redacted(text_of(error)))
-        return plain.with_traceback(_traceback_of(_frames_in(error.__traceback__)))
+        return plain.with_traceback(_traceback_of(user_entries_in(error.__traceback__)))
 
 
 def _copy(error: BaseException, seen: set[int]) -> BaseException:
@@ -98,7 +91,7 @@ def _copy(error: BaseException, seen: set[int]) -> BaseException:
     earlier = getattr(error, link)
     if earlier is not None and id(earlier) not in seen and len(seen) < _MOST_ERRORS:
         BaseException.__setattr__(copy, link, _copy(earlier, seen))  # also for a frozen dataclass
-    return copy.with_traceback(_traceback_of(_frames_in(error.__traceback__)))
+    return copy.with_traceback(_traceback_of(user_entries_in(error.__traceback__)))
 
 
 def _redacted(text: str) -> str:
@@ -135,32 +128,13 @@ def _with_recorded(copy: BaseException, text: str) -> BaseException:
     """Give a copy the last stack in a recorded traceback, and as its cause what precedes it, or all of a group."""
     earlier, _, last = text.rpartition(f"\n{_HEADING}")
     found = [] if _GROUP_HEADING in last else _FRAME.findall(last)
-    frames = [_Frame(file, int(line), function) for file, line, function in found]
+    frames = [TracebackEntry(file, int(line), function) for file, line, function in found]
     earlier = earlier.strip().rpartition("\n\n")[0] if frames else text  # without the sentence that joins the two
     if earlier:
         BaseException.__setattr__(copy, "__cause__", RecordedTraceback(_redacted(earlier)))
     return copy.with_traceback(_traceback_of(frames))
 
 
-def _frames_in(stack: TracebackType | None) -> list[_Frame]:
-    return [
-        _Frame(frame.f_code.co_filename, line or 0, frame.f_code.co_name, frame.f_globals.get("__name__"))
-        for frame, line in traceback.walk_tb(stack)
-        if is_users_frame(frame)
-    ]
-
-
-def _never_started() -> Iterator[None]:
-    yield
-
-
-def _traceback_of(frames: list[_Frame]) -> TracebackType | None:
-    """Return a traceback whose frames have no variables. A generator is the only way to a frame that never runs."""
-    stack = None
-    for file, line, function, module in reversed(frames[-_MOST_FRAMES:]):
-        code = _never_started.__code__.replace(
-            co_filename=file, co_name=function, co_qualname=function, co_firstlineno=line
-        )
-        generator = FunctionType(code, {"__name__": module})()
-        stack = TracebackType(stack, generator.gi_frame, -1, line)
-    return stack
+def _traceback_of(frames: list[TracebackEntry]) -> TracebackType | None:
+    """Return a traceback of the innermost frames, without their variables."""
+    return build_traceback(frames[-_MOST_FRAMES:])

@@ -10,7 +10,7 @@ from types import MethodType
 from typing import Any, NamedTuple, cast
 
 from osprotocol._compat.attempt import add_old_members
-from osprotocol._introspection.call_sites import Call, location_of
+from osprotocol._introspection.call_sites import CallSite, location_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.attempt import Attempt, Host
@@ -117,7 +117,7 @@ class Placed(Attempt):
     def __init__(self, worker: Host, workflow: Workflow[..., Any], state: RunState, replay: History) -> None:
         super().__init__(worker, workflow, state, replay)  # the name of that parameter is released
 
-    def enter(self, call: Call) -> Branch:
+    def enter(self, call: CallSite) -> Branch:
         """Note the line of the operation that begins."""
         branch = super().enter(call)
         if owner_of(call[1].co_filename) != "ours":

@@ -15,7 +15,7 @@ from pathlib import Path
 from types import FrameType
 from typing import Any
 
-from osprotocol._runtime.redacted_errors import _never_started
+from osprotocol._introspection.tracebacks import _never_started
 from tests.lab.harness import Violation
 
 HANG_S = 20

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import logging
-import sys
 import threading
-import traceback
-from typing import Any
 
 from osprotocol._client.current import CallbackCall, callback_by_thread
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import debugger, limits
 from osprotocol._foundation.clock import monotonic_s
+from osprotocol._introspection.stacks import location_of_thread
 
 _log = logging.getLogger("osprotocol")
 
@@ -77,11 +75,7 @@ class Watchdog:
         attempt.claim.log("warning", message, step)
 
     def _where(self) -> str:
-        frame: Any = sys._current_frames().get(self._loop_thread)
-        if frame is None:
-            return "an unknown line"
-        last = traceback.extract_stack(frame)[-1]
-        return f"{last.filename}:{last.lineno}"
+        return location_of_thread(self._loop_thread) or "an unknown line"
 
     def stop(self) -> None:
         self._stop.set()

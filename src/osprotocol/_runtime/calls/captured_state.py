@@ -13,8 +13,9 @@ from pydantic import BaseModel
 
 from osprotocol._definition.callables import StepMethod, is_unique, origin_of
 from osprotocol._foundation.packages import package_of
+from osprotocol._introspection.bytecode import raw_bytecode
 from osprotocol._introspection.closures import cells_of
-from osprotocol._introspection.lambdas import lambdas_in
+from osprotocol._introspection.lambdas import lambdas_in, names_and_constants
 from osprotocol._introspection.user_code import is_users
 from osprotocol._runtime.calls.scope import Scope
 from osprotocol._runtime.failures import remove_item_notes
@@ -230,7 +231,7 @@ class CapturedState:
 
     def _lambda(self, code: CodeType, path: Path, into: list[Any]) -> None:
         source = lambdas_in(code.co_filename).get(code) if self._is_portable else None
-        words, syntax = source or (bytecode_words(code), code.co_code)
+        words, syntax = source or (bytecode_words(code), raw_bytecode(code))
         into.append((path, words))
         self.state.append((path, syntax))
         self.legacy_groups.add(self._group_of(into))
@@ -350,8 +351,7 @@ def _portable_origin(origin: str, package: str) -> tuple[str, str] | None:
 
 def bytecode_words(code: CodeType) -> list[Any]:
     """Return the names and constants of compiled code. They depend on the version of Python."""
-    constants = [bytecode_words(one) if isinstance(one, CodeType) else Content().read(one) for one in code.co_consts]
-    return [code.co_names, [one for one in constants if one is not None]]
+    return names_and_constants(code, lambda constant: Content().read(constant))
 
 
 def _is_value(cls: type) -> bool:

@@ -12,7 +12,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from osprotocol._foundation.packages import is_infrastructure, is_installed, package_of
-from osprotocol._introspection.closures import cells_of, is_set
+from osprotocol._introspection.closures import all_cells_of, cells_of, is_set
 from osprotocol._introspection.user_code import is_users
 from osprotocol._values.inspection.columns import address
 from osprotocol._values.inspection.kinds import SCALARS, attributes_of, is_native, kind_of, parts_of
@@ -116,7 +116,7 @@ class Scope:
     def _inside(self, value: Any) -> Any:
         cls, kind = type(value), kind_of(value)  # `isinstance` would evaluate a lazy object
         if cls is FunctionType:
-            return value.__closure__ or ()
+            return all_cells_of(value)
         if issubclass(cls, ModuleType | type):
             module = value.__name__ if issubclass(cls, ModuleType) else value.__module__
             return () if self.is_library(module) else _values_of(vars(value))

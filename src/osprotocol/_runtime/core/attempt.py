@@ -14,7 +14,7 @@ from functools import cached_property
 from typing import Any, ClassVar, Protocol, TypeVar, cast
 
 from osprotocol._foundation.ids import Ids
-from osprotocol._introspection.call_sites import Call, location_of
+from osprotocol._introspection.call_sites import CallSite, location_of
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.saga_records import STARTED
@@ -269,7 +269,7 @@ class Attempt:
 
     # --------------------------------------------------------------- operations
 
-    def enter(self, call: Call) -> Branch:
+    def enter(self, call: CallSite) -> Branch:
         """Return the branch that starts a context operation now.
 
         Raises:

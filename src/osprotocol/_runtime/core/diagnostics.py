@@ -5,7 +5,7 @@ from __future__ import annotations
 import warnings
 from typing import Any, NamedTuple, NoReturn, TypeVar
 
-from osprotocol._introspection.call_sites import Call, location_of
+from osprotocol._introspection.call_sites import CallSite, location_of
 from osprotocol._introspection.foreign_awaits import await_location, name_of_awaited
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.signals import Unwind
@@ -54,7 +54,7 @@ class Diagnostics:
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler, self._claim = scheduler, scheduler.claim
         self.error: OSProtocolError | None = None
-        self.unawaited: dict[int, Call] = {}
+        self.unawaited: dict[int, CallSite] = {}
         self.unread_rejections: dict[str, UnreadRejection] = {}
         self.ignores_unwind, self._swallowed = False, 0
 
@@ -109,6 +109,6 @@ class Diagnostics:
         return None
 
 
-def not_awaited(call: Call) -> NotAwaitedError:
+def not_awaited(call: CallSite) -> NotAwaitedError:
     """Return the error for a call that was never awaited."""
     return NotAwaitedError(call[0], location_of(call))

@@ -7,14 +7,8 @@ from collections.abc import Coroutine, Iterable
 from functools import partial
 from typing import Any
 
-from osprotocol._introspection.cleanup import (
-    frames_of,
-    frames_of_branch,
-    handles_cancel,
-    is_before_finally,
-    is_in_cleanup,
-    is_in_handler,
-)
+from osprotocol._introspection.cleanup import handles_cancel, is_before_finally, is_in_cleanup, is_in_handler
+from osprotocol._introspection.stacks import frames_of, frames_of_branch
 from osprotocol._lifecycle.formats import FINISHED_WORK, STABLE_REPLAY, STOPPED_WORK
 from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._runtime.core.attempt import Attempt

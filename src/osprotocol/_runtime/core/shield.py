@@ -8,13 +8,8 @@ from __future__ import annotations
 from collections.abc import Container, Iterator
 from types import FrameType
 
-from osprotocol._introspection.cleanup import (
-    application_frames,
-    has_more_to_handle,
-    is_in_cancel_handler,
-    is_in_cleanup,
-    is_in_handler,
-)
+from osprotocol._introspection.cleanup import has_more_to_handle, is_in_cancel_handler, is_in_cleanup, is_in_handler
+from osprotocol._introspection.stacks import application_frames, current_line
 from osprotocol._runtime.core.branches import Branch, Join, RollbackWait, StopWait, stack_of
 from osprotocol._runtime.core.cleanup_clock import CleanupClock
 from osprotocol._runtime.core.scheduler import Scheduler
@@ -104,7 +99,8 @@ def _interrupted_in(branch: Branch, stack: list[FrameType]) -> str | None:
     has_effect = branch.operation in _EFFECTS and not branch.is_foreign
     what = branch.operation if branch.step is None else f"step {branch.step[0]!r}"
     for depth, frame in enumerate(stack, 1):
-        where = f"in {frame.f_code.co_qualname}, line {frame.f_lineno}"
+        line = current_line(frame)
+        where = f"in {line.code.co_qualname}, line {line.number}"
         if is_in_cleanup([frame]):
             return f"a `finally` or `async with` block {where}"
         if has_effect and is_in_handler([frame]):

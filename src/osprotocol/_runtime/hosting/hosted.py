@@ -17,9 +17,10 @@ from weakref import WeakSet
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.tasks import start_task
-from osprotocol._introspection.call_sites import Call, location_of
-from osprotocol._introspection.cleanup import application_frames, is_in_cleanup
+from osprotocol._introspection.call_sites import CallSite, location_of
+from osprotocol._introspection.cleanup import is_in_cleanup
 from osprotocol._introspection.foreign_awaits import awaits_other_tasks
+from osprotocol._introspection.stacks import application_frames
 from osprotocol._runtime.core.accounting import account_for_unread
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import discard
@@ -266,7 +267,7 @@ class Hosted:
 
     # ------------------------------------------------------------ its operations
 
-    async def perform(self, call: Call, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any) -> Any:
+    async def perform(self, call: CallSite, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any) -> Any:
         """Execute an operation for one of the code's tasks, in a branch of its own.
 
         Raises:
@@ -340,7 +341,11 @@ class Hosted:
             await asyncio.wait(self._exposed)
 
     async def _execute_operation(
-        self, call: Call, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any, outcome: asyncio.Future[Any]
+        self,
+        call: CallSite,
+        body: Callable[..., Coroutine[Any, Any, Any]],
+        arguments: Any,
+        outcome: asyncio.Future[Any],
     ) -> None:
         attempt = self.attempt
         branch = attempt.scheduler.branch_here()
@@ -399,7 +404,7 @@ class Hosted:
         else:
             stop(attempt, group, None if type(branch.wait) is Join else branch)
 
-    def branch_for(self, call: Call, *arguments: Any) -> Branch:
+    def branch_for(self, call: CallSite, *arguments: Any) -> Branch:
         """Return a branch that supplies the position of an operation that returns its result immediately."""
         self._check_caller(call)
         return Branch(self.numbering.prefix_of_value(call[0], arguments), self._branch, None)
@@ -408,7 +413,7 @@ class Hosted:
         """Give an unclaimed record to the edited call among its operations. Return whether there is one."""
         return renumber(self.attempt, self._swaps, missing)
 
-    def _check_caller(self, call: Call) -> None:
+    def _check_caller(self, call: CallSite) -> None:
         here = running.get()
         if isinstance(here, RunningStep):
             raise WrongTaskError(call[0], location_of(call), here.name)

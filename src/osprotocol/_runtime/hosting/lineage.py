@@ -11,14 +11,15 @@ import asyncio
 import inspect
 import sys
 from collections import Counter, deque
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from types import FrameType
 from typing import Any
 
 from osprotocol._foundation.packages import INSTRUMENTATION, package_of
 from osprotocol._foundation.tasks import is_eager
+from osprotocol._introspection.closures import variables_of_coroutine
+from osprotocol._introspection.stacks import StackEntry, callers, is_instrumentation
 from osprotocol._runtime.calls.describe import Scope
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.core.branches import hosted_code
@@ -33,7 +34,6 @@ _UNSTORED = 8
 _PARTS, _TEXT, _DEPTH = 200, 2_000, 3
 _CREATING = INSTRUMENTATION | {"asyncio", "anyio", "contextlib"}
 """Packages that create a task for their caller."""
-_ASYNC = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
 
 class Lineage:
@@ -83,10 +83,9 @@ class Lineage:
         if isinstance(coroutine, ContextOperation):
             given += coroutine.name_and_arguments[1]
         elif inspect.iscoroutine(coroutine):
-            for name, value in inspect.getcoroutinelocals(coroutine).items():
-                (closure if name in coroutine.cr_code.co_freevars else given).append(value)
+            given, closure = variables_of_coroutine(coroutine)
             inner = [one for one in (*given, *closure) if issubclass(type(one), Coroutine)]
-            if inner and coroutine.cr_frame and package_of(_module_of(coroutine.cr_frame)) in INSTRUMENTATION:
+            if inner and is_instrumentation(coroutine):
                 return self.arguments_of(inner[0], depth)
         data, objects = self._read(given, depth)
         return data or objects or self._read(closure, depth)[0]
@@ -129,7 +128,7 @@ class _TaskFactory:
         hosted, parent = hosted_code.get(), lineage.get()
         if hosted is None or parent is None or not isinstance(running.get(), OwnCode):
             return self._task(loop, coroutine, options)
-        is_users = _is_users_task(parent.scope, sys._getframe(1))
+        is_users = _is_users_task(parent.scope, callers())
         task = self._child(parent, loop, coroutine, options) if is_users else self._task(loop, coroutine, options)
         hosted.tasks.add(task)
         return task
@@ -156,15 +155,15 @@ def is_hosted() -> bool:
     return hosted_code.get() is not None and isinstance(running.get(), OwnCode)
 
 
-def _is_users_task(scope: Scope, frame: FrameType | None) -> bool:
+def _is_users_task(scope: Scope, stack: Iterable[StackEntry]) -> bool:
     """Return whether the user's code creates a task, and tell the watchers if a framework does.
 
     The nearest coroutine decides, unless it has called a framework. Other functions may only wrap `create_task`.
     """
     has_library = False
-    while frame is not None:
-        module = _module_of(frame)
-        if module == __name__ or (module, frame.f_code.co_name) == ("asyncio.events", "_run"):
+    for caller in stack:
+        module = caller.module
+        if module == __name__ or (module, caller.function) == ("asyncio.events", "_run"):
             break  # a callback of the loop
         package = package_of(module)
         has_library |= package in INSTRUMENTATION or (package not in _CREATING and scope.is_library(module))
@@ -173,15 +172,10 @@ def _is_users_task(scope: Scope, frame: FrameType | None) -> bool:
                 for watcher in on_library_task:
                     watcher(module)
                 break
-            if frame.f_code.co_flags & _ASYNC:
+            if caller.is_async:
                 scope.note_new_marks(has_library)
                 return True
-        frame = frame.f_back
     return False
-
-
-def _module_of(frame: FrameType) -> str:
-    return str(frame.f_globals.get("__name__"))
 
 
 @contextmanager

@@ -17,7 +17,7 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS, to_datetime
 from osprotocol._foundation.frozen_time import shown_now
 from osprotocol._foundation.ids import check_name, derived_fraction, derived_uuid
-from osprotocol._introspection.call_sites import Call, called
+from osprotocol._introspection.call_sites import CallSite, called
 from osprotocol._introspection.user_code import is_users
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.labels import RunLabels
@@ -397,7 +397,7 @@ class EmbeddedContext(Context):
         self._frozen_now.note_time(attempt.claim, now)
         return to_datetime(now)
 
-    def _generate(self, call: Call, kind: str) -> tuple[str, str]:
+    def _generate(self, call: CallSite, kind: str) -> tuple[str, str]:
         """Return the position and the key of the next draw."""
         attempt = self._attempt
         position = attempt.enter(call).next_position()

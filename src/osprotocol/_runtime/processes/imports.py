@@ -11,10 +11,11 @@ from contextlib import suppress
 from functools import cache
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
-from types import CodeType, FunctionType, ModuleType
+from types import FunctionType, ModuleType
 from typing import Any, NamedTuple
 
 from osprotocol._definition.callables import layers_at
+from osprotocol._introspection.bytecode import has_string
 from osprotocol._runtime.processes.messages import Module
 
 MAIN = "__main__"
@@ -59,15 +60,10 @@ def source_of(name: str) -> Module | None:
 def lacks_main_guard(script: str) -> bool:
     """Whether importing a script would certainly run its program: its code never mentions ``"__main__"``."""
     try:
-        pending: list[object] = [compile(Path(script).read_bytes(), script, "exec", dont_inherit=True)]
+        code = compile(Path(script).read_bytes(), script, "exec", dont_inherit=True)
     except (OSError, SyntaxError, ValueError):
         return False  # the import says what is wrong
-    for constant in pending:
-        if constant == MAIN:
-            return False
-        if isinstance(constant, CodeType | tuple | frozenset):
-            pending += constant.co_consts if isinstance(constant, CodeType) else constant
-    return True
+    return not has_string(code, MAIN)
 
 
 def load_module(name: str, source: Module | None) -> None:

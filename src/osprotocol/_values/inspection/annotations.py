@@ -19,6 +19,7 @@ from importlib.util import resolve_name
 from types import FunctionType, SimpleNamespace
 from typing import Any, ForwardRef, Self, TypeVar, cast, get_args, get_origin, get_type_hints
 
+from osprotocol._introspection.closures import enclosing_variables
 from osprotocol.errors import WorkflowDefinitionError
 
 T = TypeVar("T")
@@ -83,15 +84,8 @@ class Annotations:
     def _enclosing_locals(self, function: FunctionType) -> dict[str, Any]:
         """Return the local names that the annotations use, from the closure and the enclosing functions."""
         words = _words_in(self._raw.values())
-        found: dict[str, Any] = {}
-        for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-            with suppress(ValueError):  # not assigned yet
-                found[name] = cell.cell_contents
-        frame: Any = sys._getframe()
-        while words and (frame := frame.f_back) is not None:
-            if function.__code__.co_qualname.startswith(f"{frame.f_code.co_qualname}.<locals>."):
-                found = {**frame.f_locals, **found}
-        return {name: value for name, value in found.items() if name in words and _can_be_in_a_type(value)}
+        variables = enclosing_variables(function) if words else {}
+        return {name: value for name, value in variables.items() if name in words and _can_be_in_a_type(value)}
 
     def resolvable(self, *names: str) -> dict[str, Any]:
         """Return those of the named annotations that resolve without an import. A missing annotation is `Any`."""

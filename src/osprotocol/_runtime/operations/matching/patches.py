@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from enum import Enum, auto
-from inspect import CO_ASYNC_GENERATOR, CO_COROUTINE
-from types import CodeType
-from typing import NoReturn, TypeAlias
+from typing import NoReturn
 
-from osprotocol._introspection.cleanup import frames_of_branch
+from osprotocol._introspection.stacks import SourceLine, calling_line
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.calls.compare import Difference
@@ -17,8 +15,6 @@ from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.events import PATCH
 from osprotocol._runtime.stored.markers import DeclinedPatch, OldCode
-
-_Line: TypeAlias = tuple[CodeType, int]
 
 
 class _Evidence(Enum):
@@ -38,9 +34,9 @@ class Patch:
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._first: _Line | None = None
+        self._first: SourceLine | None = None
         self._answers: defaultdict[str | None, list[bool]] = defaultdict(list)
-        self._read: dict[tuple[_Line, str | None], int] = {}
+        self._read: dict[tuple[SourceLine, str | None], int] = {}
 
     def answer(self, attempt: Attempt, branch: Branch) -> bool:
         """Return whether a branch takes the new code before its next operation.
@@ -49,7 +45,7 @@ class Patch:
             Unwind: the lines cannot agree, and the run was stopped.
         """
         position = f"{branch.prefix}{branch.count + 1}"
-        line = _calling_line()
+        line = calling_line()
         evidence = self._evidence_at(attempt, position)
         answer = evidence is not _Evidence.OLD_CODE or self._name in attempt.assumed
         if not answer:
@@ -80,18 +76,17 @@ class Patch:
             return _Evidence.OLD_CODE  # which has left its block without a further record
         return _Evidence.NONE
 
-    def _leads(self, line: _Line) -> bool:
+    def _leads(self, line: SourceLine) -> bool:
         """Return whether a line is the first that has asked, or precedes it in the same function."""
-        code, number = line
-        first_code, first_number = self._first or line
-        return code is first_code and number <= first_number
+        first = self._first or line
+        return line.code is first.code and line.number <= first.number
 
-    def _remember(self, line: _Line, branch: Branch, answer: bool) -> None:
+    def _remember(self, line: SourceLine, branch: Branch, answer: bool) -> None:
         self._first = line
         for prefix in (branch.own_prefix, None):
             self._answers[prefix].append(answer)
 
-    def _follow_first_line(self, attempt: Attempt, position: str, line: _Line, earlier: set[bool]) -> bool:
+    def _follow_first_line(self, attempt: Attempt, position: str, line: SourceLine, earlier: set[bool]) -> bool:
         """Answer for a later line, whose position alone would give another answer than the first line got."""
         declined = DeclinedPatch(self._name)
         # The next iteration may have taken the patch at the position at which this line declined it.
@@ -113,7 +108,7 @@ class Patch:
         calls = (one for one in history.reusable if one.kind in ("step", "child") and one.completed is not None)
         return any(one.code != attempt.claim.workflow.code for one in calls)
 
-    def _unread(self, line: _Line, branch: Branch | None) -> set[bool]:
+    def _unread(self, line: SourceLine, branch: Branch | None) -> set[bool]:
         """Return the answers that another line has to agree with."""
         while branch is not None and branch.own_prefix not in self._answers:
             branch = branch.parent
@@ -122,18 +117,12 @@ class Patch:
         self._read[line, prefix] = len(answers)
         return set(answers[read:] or answers[-1:])
 
-    def _stop(self, attempt: Attempt, position: str, first: _Line, line: _Line) -> NoReturn:
+    def _stop(self, attempt: Attempt, position: str, first: SourceLine, line: SourceLine) -> NoReturn:
         call = f"ctx.patched({self._name!r})"
-        there, here = (f"{code.co_filename}:{number}" for code, number in (first, line))
+        there, here = first.location, line.location
         text = (
             f"At position {position}, {call} at {here} cannot agree with the one at {there}, because the run has taken "
             f"both the old and the new code. Keep the first answer in a variable, or give each change its own name"
         )
         attempt.stop_for_mismatch(Difference(position, "the old and the new code", call, text, {}))
         raise Unwind
-
-
-def _calling_line() -> _Line:
-    """Return the line of the coroutine that asks, directly or through a plain function."""
-    frame = next(one for one in frames_of_branch() if one.f_code.co_flags & (CO_COROUTINE | CO_ASYNC_GENERATOR))
-    return frame.f_code, frame.f_lineno

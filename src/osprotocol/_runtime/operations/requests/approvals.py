@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from osprotocol._introspection.call_sites import Call
+from osprotocol._introspection.call_sites import CallSite
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, payload_of
 from osprotocol._lifecycle.eligibility import involves, is_from, required_approvals_of, verdict_of
@@ -179,7 +179,7 @@ class _ApprovalCall(RequestCall):
 
 
 async def ask_approval(
-    attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any, *, site: Call
+    attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any, *, site: CallSite
 ) -> Approval:
     """Ask for an approval at the next position of a branch. The code has called for it at `site`."""
     if not attempt.claim.state.is_from_first_release:  # it allowed more names; `_ask` still checks a new request

@@ -12,7 +12,8 @@ from functools import partial
 from types import FrameType
 
 from osprotocol._introspection.approval_uses import Use, is_dropped_by, reads_verdict_below, use_of_result
-from osprotocol._introspection.call_sites import Call, location_of
+from osprotocol._introspection.call_sites import CallSite, location_of
+from osprotocol._introspection.stacks import current_line
 from osprotocol._introspection.user_code import is_users_frame
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
@@ -39,7 +40,7 @@ class _Observers(set["_Observer"]):
     """Those of an attempt whose approvals have not been read."""
 
 
-def observe(attempt: Attempt, branch: Branch, approval: Approval, description: str, site: Call) -> None:
+def observe(attempt: Attempt, branch: Branch, approval: Approval, description: str, site: CallSite) -> None:
     """Observe what a branch does with the approval that it has requested at `site`, and that was not granted."""
     observer = _Observer(attempt, branch.position, description, approval, use_of_result(site))
     dropped = f"an approval {observer.verdict}, but the code at {location_of(site)} ignores the result"
@@ -69,7 +70,7 @@ class _Observer:
         if self._is_tested or not (isinstance(running.get(), OwnCode) and is_users_frame(frame)):
             return
         self._is_tested = True
-        location = f"{frame.f_code.co_filename}:{frame.f_lineno}"
+        location = current_line(frame).location
         problem = f"an approval {self.verdict}, but the code at {location} only tests the object, which is always true"
         self.note_unread(problem, stops=self.use is Use.ONLY_TESTED or not reads_verdict_below(frame))
 

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from types import CellType, CodeType, FunctionType
 from typing import Any
 
+from osprotocol._introspection.bytecode import first_name_in
 from osprotocol._introspection.closures import cells_of
 from osprotocol._runtime.operations.sagas.block import Block
 from osprotocol.context import Context
@@ -40,7 +41,7 @@ def _wraps_step(fn: Callable[..., Any]) -> bool:
     if not isinstance(fn, FunctionType):
         return isinstance(getattr(fn, "__self__", None), Context)
     has_context = any(isinstance(cell.cell_contents, Context) for _, cell in cells_of(fn))
-    return has_context and fn.__code__.co_names[:1] == ("step",)
+    return has_context and first_name_in(fn.__code__) == "step"
 
 
 class Closures:

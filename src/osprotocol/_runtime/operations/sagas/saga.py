@@ -13,8 +13,9 @@ from functools import partial
 from types import TracebackType
 from typing import Any, NoReturn, Self
 
-from osprotocol._introspection.call_sites import Call, called, location_of
-from osprotocol._introspection.cleanup import frames_of_branch, is_in_cleanup
+from osprotocol._introspection.call_sites import CallSite, called, location_of
+from osprotocol._introspection.cleanup import is_in_cleanup
+from osprotocol._introspection.stacks import frames_of_branch
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.positions import after, host_of
@@ -50,7 +51,7 @@ class EmbeddedSaga(Saga):
     _has_yielded = False
     _late_cancel: asyncio.CancelledError | None = None
 
-    def __init__(self, attempt: Attempt, call: Call) -> None:
+    def __init__(self, attempt: Attempt, call: CallSite) -> None:
         self._attempt = attempt
         self._call = call
         self._supervisor = supervisor_of(attempt)
@@ -89,7 +90,7 @@ class EmbeddedSaga(Saga):
         attempt.journal.record(c.Entry(STARTED, position, SAGA, value=encode({"branch": number})))
         return number
 
-    def _calling_branch(self, call: Call) -> Branch:
+    def _calling_branch(self, call: CallSite) -> Branch:
         branch = self._attempt.enter(call)
         if branch.task is None or host_of(branch.position):
             raise _misuse(call, "has no fixed order in code that ctx.host runs; call it in the workflow, before that")
@@ -260,7 +261,7 @@ def _check_stack(frames: int) -> None:
         _check_stack(frames - 1)
 
 
-def _misuse(call: Call, problem: str) -> InvalidOptionError:
+def _misuse(call: CallSite, problem: str) -> InvalidOptionError:
     return InvalidOptionError(f"{call[0]} at {location_of(call)}", problem)
 
 

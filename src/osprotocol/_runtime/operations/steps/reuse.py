@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from osprotocol._introspection.cleanup import application_frames, is_before_handler
+from osprotocol._introspection.cleanup import is_before_handler
+from osprotocol._introspection.stacks import application_frames
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.compare import Match, MatchResult, uncertain_call_request
