@@ -40,6 +40,24 @@ UNSAFE = re.compile(
 PICKLE = re.compile(r"pickle(\..+)?")
 PICKLES = ("_runtime/processes/",)  # only between a worker and the processes that it has started; nothing is stored
 
+# What reads bytecode, closures or frames. The name, file and first line of a code object are only labels.
+INTROSPECTS = re.compile(
+    r"co_(?!(name|qualname|filename|firstlineno)$)\w+|f_(back|builtins|code|globals|lasti|lineno|locals)"
+    r"|(cr|gi|ag)_(await|code|frame|yieldfrom)|tb_frame|__closure__"
+    r"|_getframe|_current_frames|currentframe|walk_stack|extract_stack|get(closurevars|coroutinelocals|outerframes)"
+)
+# The readers outside `_introspection/`. Its README.md says what each reads.
+INTROSPECTS_ELSEWHERE = {
+    "_runtime/core/awaitables.py",  # every step passes here, so it saves a call
+    "_foundation/debugger.py", "_foundation/packages.py",  # below the package
+    "_blocking/background.py", "_compat/__init__.py", "django/_discovery.py", "protocol/request.py",
+    "_definition/callables.py", "_definition/code_version.py", "_definition/hooks.py",
+    "agents/_langgraph/answers.py", "agents/_langgraph/servers.py", "agents/_langgraph/state.py",
+    "agents/_openai/proxies.py", "agents/_openai/tools.py", "agents/_pydantic_ai/warnings.py",
+    "testing/_guest_time.py", "testing/bytecode.py", "testing/replays.py", "testing/sensors.py", "testing/stuck.py",
+    "testing/variables.py",
+}  # fmt: skip
+
 # The pure room: given the same state and command it decides the same, so it may not reach outside.
 NOT_PURE = {
     "apsw", "asyncio", "concurrent", "contextvars", "io", "logging", "multiprocessing", "os", "pathlib",
@@ -157,6 +175,44 @@ def test_data_is_never_run_as_code() -> None:
         if isinstance(node, ast.keyword) and node.arg == "shell" and ast.unparse(node.value) != "False"
     ]
     assert not shells
+
+
+def test_bytecode_and_frames_are_read_in_one_package() -> None:
+    outside = (path for path in sources() if not inside(path).startswith("_introspection/"))
+    assert {inside(path) for path in outside if introspects(tree_of(path))} == INTROSPECTS_ELSEWHERE
+
+
+def test_the_page_of_guesses_names_every_reader() -> None:
+    page = (SRC / "_introspection" / "README.md").read_text(encoding="utf-8")
+    modules = {inside(path) for path in own_files(SRC / "_introspection", "*.py") if path.name != "__init__.py"}
+    assert not {path for path in modules | INTROSPECTS_ELSEWHERE if f"`{path}`" not in page}
+
+
+@pytest.mark.parametrize(
+    ("code", "expected"),
+    [
+        ("import dis as d", True),
+        ("from dis import Bytecode", True),
+        ("from sys import _getframe as here", True),
+        ("frame.f_back", True),
+        ("getattr(code, 'co_names', ())", True),
+        ("function.__code__.co_filename", False),
+    ],
+)
+def test_the_rule_recognizes_a_reader(code: str, expected: bool) -> None:
+    assert introspects(ast.parse(code)) is expected
+
+
+def introspects(tree: ast.Module) -> bool:
+    """Return whether a module reads bytecode, closures or frames: by an import, an attribute or `getattr`."""
+    for node in ast.walk(tree):
+        match node:
+            case ast.alias(name="dis") | ast.ImportFrom(module="dis"):
+                return True
+            case ast.alias(name=name) | ast.Attribute(attr=name) | ast.Constant(value=str(name)):
+                if INTROSPECTS.fullmatch(name):
+                    return True
+    return False
 
 
 def test_the_lifecycle_is_pure() -> None:
