@@ -1,4 +1,9 @@
-"""`ListCache`: copies or serializes a growing list again and again, without repeating that for its old items."""
+"""Converts a growing list repeatedly, without converting its old items again.
+
+The LangGraph adapter copies or serializes a conversation after every node, which would take quadratic time in all.
+`ListCache` keeps the results in blocks of items. Each block has a `Batch`, which checks cheaply that nothing inside
+those items has been changed in place.
+"""
 
 from __future__ import annotations
 
@@ -9,16 +14,24 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from osprotocol._values.state.readings import Batch, batch_of
 
 Convert: TypeAlias = Callable[[list[Any]], list[Any]]
+"""A function that returns one result for each item of a list, such as its copy or its serialized form."""
 _BLOCK_ITEMS: Final = 16
 
 
 class _Block(NamedTuple):
+    """The results for `_BLOCK_ITEMS` consecutive items, and the check that those items are still unchanged."""
+
     batch: Batch
     results: list[Any]
 
 
 class ListCache:
-    """Converts the versions of one list. Their results share items, so nobody may change those."""
+    """Converts successive versions of one list. The results of different calls share objects, so do not change them.
+
+    Attributes:
+        _items: the items of the previous call.
+        _blocks: the cached blocks, by the index of their first item.
+    """
 
     def __init__(self, convert: Convert) -> None:
         self._convert = convert
@@ -26,12 +39,14 @@ class ListCache:
         self._blocks: dict[int, _Block] = {}
 
     def converted(self, items: list[Any]) -> list[Any]:
-        """Return a result for each item. One that has changed in place is converted again."""
-        items, earlier = list(items), self._items
-        matches = [*map(is_, items, earlier), False]
-        kept = matches.index(False) // _BLOCK_ITEMS * _BLOCK_ITEMS  # only items that have stayed are worth a check
+        """Return a result for each item. An item that was replaced or changed in place is converted again."""
+        items, previous_items = list(items), self._items
+        # Only whole blocks of leading items that were already in the previous version are worth caching. The final
+        # False marks the end if all of them match.
+        matches = [*map(is_, items, previous_items), False]
+        cacheable_count = matches.index(False) // _BLOCK_ITEMS * _BLOCK_ITEMS
         blocks, results = {}, []
-        for start in range(0, kept, _BLOCK_ITEMS):
+        for start in range(0, cacheable_count, _BLOCK_ITEMS):
             block = self._block(start, items[start : start + _BLOCK_ITEMS])
             if block is None:
                 break
@@ -41,8 +56,11 @@ class ListCache:
         return results + self._convert(items[len(results) :])
 
     def _block(self, start: int, items: list[Any]) -> _Block | None:
-        """Return the check and the results for some items; None if a change in them could go unnoticed."""
+        """Return the cached block at `start` if its items are unchanged, and otherwise convert them into a new one.
+
+        Return None if the items hold something whose changes cannot be detected, such as a client.
+        """
         if start in self._blocks and self._blocks[start].batch.is_unchanged():
             return self._blocks[start]
-        batch = batch_of(items)
-        return None if batch is None else _Block(batch, self._convert(items))
+        detector = batch_of(items)
+        return None if detector is None else _Block(detector, self._convert(items))

@@ -1,14 +1,17 @@
-"""Changes to live data as JSON, and how they are made again in the data of another pass.
+"""Stores a step's changes to shared objects as JSON, and applies them again to the objects of a later pass.
 
-Stored steps have these forms, so their meaning never changes. Each change is `at` a path, as in `snapshots.Node`, and:
+A replay does not execute a finished step, so it repeats the step's changes from its record instead. Each `Difference`
+between two snapshots becomes a *change*: a JSON object whose key ``at`` is the path of the *holder*, the container or
+object that was changed. Stored steps have these forms, so their meaning must never change:
 
-    set, delete, order   items of a dict; `order` has all keys, if the others do not say where each stands
-    attributes, delete   attributes of a record or an object
-    from, to, items      a slice of a list and what replaces it, with the `length` of the list before
+    set, delete, order   items of a dict; ``order`` lists all keys, if the other two would not produce their order
+    attributes, delete   attributes of an object
+    from, to, items      a slice of a list and what replaces it, with the earlier ``length`` of the list
     add, discard         members of a set
-    content, position    of an array, a buffer or a stream in memory
+    content, position    the whole content of an array, a buffer or an in-memory stream, and the stream's position
 
-`was` is a digest of what is replaced. Values have type tags; ``{"$type": "at", "value": PATH}`` was there before.
+``was`` is a checksum of what the change replaced. Values are tagged JSON (see `tagged/data.py`). An object that was
+already part of the shared data is written as a reference, ``{"$type": "at", "value": PATH}``, so it keeps its identity.
 """
 
 from __future__ import annotations
@@ -31,30 +34,42 @@ from osprotocol._values.tagged.objects import ObjectWriter, dump_tagged, load_ta
 
 Change: TypeAlias = dict[str, Any]
 OnLoss: TypeAlias = Callable[[Difference, Any, UnstorableError], None]
-"""Told of a part of a difference that cannot be stored, with its key or `ABSENT`. It may raise."""
+"""A callback for a change that cannot be stored. It may raise.
+
+It gets the difference, the affected key (or `ABSENT` if the whole difference is lost) and the error.
+"""
 _AT = "at"
+"""Both the key of a change's path, and the type tag of a reference to an existing object."""
 
 
 def path_of(node: Node) -> list[Any]:
-    """Where a node is, as JSON data."""
-    return [one.step if isinstance(one.step, str) else [dump_tagged(one.step[0])] for one in node.lineage]
+    """Return the path of a node as JSON data, such as ``["deps", ".orders", [0]]`` for ``deps.orders[0]``."""
+    return [
+        ancestor.step if isinstance(ancestor.step, str) else [dump_tagged(ancestor.step[0])]
+        for ancestor in node.lineage
+    ]
 
 
 class PatchWriter(ObjectWriter):
     """Writes the differences from a snapshot."""
 
-    def __init__(self, known: Snapshot) -> None:
+    def __init__(self, snapshot: Snapshot) -> None:
         super().__init__()
-        self._known = known
+        self._known = snapshot
 
     def _compound(self, value: Any) -> Any:
-        may_be_constant = isinstance(value, tuple | frozenset)  # equal ones may be one object by chance
+        # Python may use one object for equal constants, so the identity of a tuple or frozenset means nothing.
+        may_be_constant = isinstance(value, tuple | frozenset)
         if may_be_constant or value not in self._known:
             return super()._compound(value)
         return {TYPE: _AT, "value": path_of(self._known.node_of(value))}
 
     def whole(self, value: Any) -> Any:
-        """As `write`, but what comes later is not affected if it fails."""
+        """Write a value as `write` does, but leave the writer unchanged if that fails.
+
+        The writer numbers objects so that later values can refer to them. The reader never sees the objects of a failed
+        value, so their numbers must be taken back.
+        """
         count = len(self._written)
         try:
             return self.write(value)
@@ -63,16 +78,17 @@ class PatchWriter(ObjectWriter):
             raise
 
     def changes(self, differences: list[Difference], on_loss: OnLoss) -> list[Change]:
-        """Those that can be stored."""
-        found = []
+        """Return the change for each difference. Whatever cannot be stored is reported to `on_loss` and left out."""
+        changes = []
         for difference in differences:
             try:
-                found.append({_AT: path_of(difference.node), **self._change(difference, on_loss)})
+                changes.append({_AT: path_of(difference.node), **self._change(difference, on_loss)})
             except UnstorableError as error:
                 on_loss(difference, ABSENT, error)
-        return found
+        return changes
 
     def _change(self, difference: Difference, on_loss: OnLoss) -> Change:
+        """Return the change for one difference, without its path."""
         holder, before, after = difference.node.holder, difference.before, difference.after
         if isinstance(after, dict):
             return self._of_keys(difference, on_loss)
@@ -87,9 +103,11 @@ class PatchWriter(ObjectWriter):
         return {"content": dump_tagged(holder), "was": _was([before])}
 
     def _of_keys(self, difference: Difference, on_loss: OnLoss) -> Change:
+        """Return the change for a dict or for attributes. A value that cannot be stored loses only its own key."""
         before, after, keys = difference.before, difference.after, difference.keys
         deleted = [key for key in keys if key not in after]
         change: Change = {"delete": dump_tagged(deleted)} if deleted else {}
+        # Setting and deleting keys leaves the old keys in place and appends the new ones. Any other order is stored.
         if difference.part == "items" and list(after) != [key for key in before | after if key in after]:
             change["order"] = dump_tagged(list(after))
         values = {key: after[key] for key in keys if key in after}
@@ -101,10 +119,11 @@ class PatchWriter(ObjectWriter):
                     on_loss(difference, key, error)
                     del values[key]
             written = self.whole(dict(values))
-        was = _was([before.get(key, ABSENT) for key in (*values, *deleted)])
-        return {"set" if difference.part == "items" else "attributes": written, **change, "was": was}
+        checksum = _was([before.get(key, ABSENT) for key in (*values, *deleted)])
+        return {"set" if difference.part == "items" else "attributes": written, **change, "was": checksum}
 
     def _error_in(self, value: Any) -> UnstorableError | None:
+        """Return the error that writing a value would raise, or None. A separate writer keeps this one unchanged."""
         try:
             PatchWriter(self._known).write(value)
         except UnstorableError as error:
@@ -113,33 +132,38 @@ class PatchWriter(ObjectWriter):
 
 
 def _was(values: list[Any]) -> int:
-    return crc32(canonical([one if kind_of(one) == "atom" else type(one).__name__ for one in values]))
+    """Return a checksum of the values that a change replaces.
+
+    Immutable values count by their content, and all others only by the name of their class.
+    """
+    return crc32(canonical([value if kind_of(value) == "atom" else type(value).__name__ for value in values]))
 
 
 class PatchReader(ExceptionReader):
-    """Reads changes for the data that has this root."""
+    """Reads stored changes, and applies them to the objects that can be reached from `root`."""
 
     def __init__(self, root: Any) -> None:
         super().__init__()
         self._root = root
 
     def find(self, path: list[Any]) -> Any:
-        """What is at a path.
+        """Return the object at a path that `path_of` wrote.
 
         Raises:
-            LookupError: nothing is.
+            LookupError: nothing is at that path.
         """
-        found = self._root
-        for step in path[1:]:
-            if isinstance(step, str):
-                found = attributes_of(found)[step[1:]]
-            elif (base := base_of(type(found))) is None or (
-                isinstance(found, dict) and load_tagged(step[0]) not in found
+        current = self._root
+        # The first segment is the name of the root. A string is ".attribute", and a list holds a key or index.
+        for segment in path[1:]:
+            if isinstance(segment, str):
+                current = attributes_of(current)[segment[1:]]
+            elif (base := base_of(type(current))) is None or (
+                isinstance(current, dict) and load_tagged(segment[0]) not in current
             ):
-                raise KeyError(step[0])
+                raise KeyError(segment[0])
             else:
-                found = base.__getitem__(found, load_tagged(step[0]))
-        return found
+                current = base.__getitem__(current, load_tagged(segment[0]))
+        return current
 
     def _tagged(self, name: str, data: dict[str, Any]) -> Any:
         return self.find(data["value"]) if name == _AT else super()._tagged(name, data)
@@ -153,38 +177,43 @@ class PatchReader(ExceptionReader):
             LookupError: a path leads nowhere, or a class is not loaded.
         """
         actions, overwritten = [], []
-        for change in changes:  # all paths are those before the first change
+        # All paths refer to the data before the first change, so every change is prepared before any is applied.
+        for change in changes:
             holder = self.find(change[_AT])
             action, is_as_before = self._action(holder, change)
             if is_as_before or not is_shared(holder):
                 actions.append(action)
+                # A change that begins at the end of a list only appends, and so overwrites nothing.
                 overwritten += [] if is_as_before or change.get("from", -1) == change.get("length") else [change[_AT]]
         for action in actions:
             action()
         return overwritten
 
     def _action(self, holder: Any, change: Change) -> tuple[Callable[[], None], bool]:
-        now: Any = attributes_of(holder) if "attributes" in change else items_of(holder)
+        """Return a function that applies a change, and whether the holder still has what the change replaced."""
+        current: Any = attributes_of(holder) if "attributes" in change else items_of(holder)
         if "attributes" in change or "set" in change:
             values, deleted = (
                 self.read(change.get("set", change.get("attributes"))),
                 load_tagged(change.get("delete", [])),
             )
-            is_as_before = _was([now.get(key, ABSENT) for key in (*values, *deleted)]) == change["was"]
+            is_as_before = _was([current.get(key, ABSENT) for key in (*values, *deleted)]) == change["was"]
             values |= dict.fromkeys(deleted, ABSENT)
             if "attributes" in change:
                 return partial(put_attributes, holder, values), is_as_before
             return partial(put_items, holder, values, load_tagged(change.get("order", []))), is_as_before
         if "items" in change:
-            is_as_before = len(now) == change["length"] and _was(now[change["from"] : change["to"]]) == change["was"]
+            is_as_before = (
+                len(current) == change["length"] and _was(current[change["from"] : change["to"]]) == change["was"]
+            )
             return partial(_splice, holder, change, self.read(change["items"])), is_as_before
         if "add" in change:
             return partial(put_members, holder, load_tagged(change["add"]), load_tagged(change["discard"])), True
-        return partial(_refill, holder, load_tagged(change["content"]), change), _was([now]) == change["was"]
+        return partial(_refill, holder, load_tagged(change["content"]), change), _was([current]) == change["was"]
 
 
 def put_attributes(holder: Any, values: dict[str, Any]) -> None:
-    """Set attributes, and delete those that are `ABSENT`, without the methods of the class."""
+    """Set attributes, and delete those whose value is `ABSENT`, bypassing the methods of the holder's class."""
     for name, value in values.items():
         if value is not ABSENT:
             set_attribute(holder, name, value)
@@ -195,7 +224,10 @@ def put_attributes(holder: Any, values: dict[str, Any]) -> None:
 
 
 def put_items(holder: Any, values: dict[Any, Any], order: list[Any]) -> None:
-    """Likewise for a dict, whose keys then have an order if one is given."""
+    """Set the items of a dict, and delete those whose value is `ABSENT`, bypassing a subclass's methods.
+
+    The keys in `order` are then moved to the end, in that order.
+    """
     base = base_of(type(holder))
     for key, value in values.items():
         if value is not ABSENT:
@@ -210,32 +242,36 @@ def put_items(holder: Any, values: dict[Any, Any], order: list[Any]) -> None:
 
 
 def put_members(holder: set[Any], added: list[Any], removed: list[Any]) -> None:
-    """Likewise for a set."""
+    """Add and remove members of a set, bypassing a subclass's methods."""
     set.difference_update(holder, removed)
     set.update(holder, added)
 
 
 def put_list(holder: Any, items: list[Any]) -> None:
-    """Likewise for a list or a deque."""
+    """Replace all items of a list or deque, bypassing a subclass's methods."""
     base = base_of(type(holder))
     base.clear(holder)
     base.extend(holder, items)
 
 
 def _splice(holder: Any, change: Change, items: list[Any]) -> None:
-    now, length = items_of(holder), change["length"]
-    # Code that is replayed, such as a hook, may have appended beside the step. The change may or may not include that.
-    appended, contents = [], [canonical(item) for item in items] if len(now) > length else []
-    for item in now[length:]:
+    """Replace a slice of a list with `items`, and keep what other code has appended to the list."""
+    current, length = items_of(holder), change["length"]
+    # Code that runs again on replay, such as a hook, may have appended items while the step was running, and the change
+    # may or may not include them. An appended item replaces an equal one in the change, so that it does not appear
+    # twice. The empty bytes keep that one from matching again.
+    appended, contents = [], [canonical(item) for item in items] if len(current) > length else []
+    for item in current[length:]:
         if (content := canonical(item)) in contents:
-            at = contents.index(content)
-            items[at], contents[at] = item, b""
+            index = contents.index(content)
+            items[index], contents[index] = item, b""
         else:
             appended.append(item)
-    put_list(holder, [*now[: change["from"]], *items, *now[change["to"] : length], *appended])
+    put_list(holder, [*current[: change["from"]], *items, *current[change["to"] : length], *appended])
 
 
 def _refill(holder: Any, content: Any, change: Change) -> None:
+    """Replace the content of a stream, a bytearray, an array or a frame in place."""
     if "position" in change:
         holder.seek(0)
         holder.truncate()

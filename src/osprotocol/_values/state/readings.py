@@ -1,4 +1,12 @@
-"""What one container or object held when it was read, and a fast check of whether many of them still do."""
+"""Takes shallow copies of containers and objects, and checks quickly whether many of them are still unchanged.
+
+To find out what a step has changed, `snapshots.py` keeps a shallow copy (`Reading`) of every container and object that
+the step can reach. The original of a copy is its *holder*. Most holders never change, so `Batch` compares many of them
+at once in compiled code, which is much cheaper than copying them again.
+
+A *record* is a model, a dataclass or the like, and an *atom* is an immutable value without parts; `inspection/kinds.py`
+defines these kinds.
+"""
 
 from __future__ import annotations
 
@@ -17,21 +25,23 @@ from osprotocol._values.inspection.kinds import LIVE, SCALARS, attributes_of, ba
 
 _BUILTINS: Final = frozenset((dict, list, tuple, set, frozenset))
 _MODEL_SLOTS: Final = ("__pydantic_fields_set__", "__pydantic_extra__", "__pydantic_private__")
+"""The attributes that a pydantic model has outside its `__dict__`."""
 _SLOTS_OF: Final = attrgetter("__dict__", *_MODEL_SLOTS)
 
 
 class Reading(NamedTuple):
-    """A shallow copy of a container, a record or an object.
+    """A shallow copy of a container, a record or another object.
 
     Attributes:
-        holder: the live one.
-        items: a dict, a list or a set; the content of a buffer or an array as bytes; None if it has no items.
-        attributes: by name.
-        is_public: its private attributes were left out.
-        parts: the items and attributes that may have parts of their own.
-        is_plain: it is a built-in container or a record, and holds no function or client. Whatever the rules for other
-            objects are, it is read whole.
-        size: about how much work it was to read.
+        holder: the original, which may change after the copy is taken.
+        items: the holder's items, as `items_of` returns them.
+        attributes: the holder's attributes by name.
+        is_public: whether private attributes were left out.
+        parts: the values among the items and attributes that are not JSON scalars, and so may need copies of their own.
+        is_plain: whether the holder is a built-in container or a fully copied record, and directly holds no function,
+            iterator or client. Such a copy does not depend on a snapshot's rules for other objects, so it can be
+            checked by a `Batch` and reused.
+        size: a rough measure of the work that the copy took, in which 20 items count as one attribute.
     """
 
     holder: Any
@@ -44,8 +54,10 @@ class Reading(NamedTuple):
 
 
 def read(value: Any, *, is_public: bool) -> Reading:
-    """Read a value, without what its parts hold."""
+    """Return a shallow copy of a value. With `is_public`, leave out its private attributes."""
     kind, items = kind_of(value), items_of(value)
+    # A class that is defined in Python normally has `__weakref__`, so this finds container subclasses that can have
+    # attributes.
     has_attributes = kind in ("record", "object") or (kind != "array" and hasattr(type(value), "__weakref__"))
     is_wrapper = isinstance(value, UserDict | UserList | ChainMap)
     attributes = attributes_of(value) if has_attributes or is_wrapper else {}
@@ -58,6 +70,7 @@ def read(value: Any, *, is_public: bool) -> Reading:
 
 
 def _compound_parts(container: Any) -> tuple[Any, ...]:
+    """Return the values of a dict or list that are not JSON scalars. Anything else, including a set, has none."""
     if not container or not isinstance(container, dict | list):
         return ()
     values = container.values() if isinstance(container, dict) else container
@@ -67,7 +80,11 @@ def _compound_parts(container: Any) -> tuple[Any, ...]:
 
 
 def items_of(value: Any) -> Any:
-    """See `Reading.items`."""
+    """Return a shallow copy of a value's items, without calling any method that a container subclass overrides.
+
+    The result is a dict for a dict, a set for a set or frozenset, and a list for a list, tuple or deque. For an array,
+    a buffer or an open in-memory stream, it is bytes that identify the content. For anything else it is None.
+    """
     base = base_of(type(value))
     if base is not None:
         if issubclass(base, dict):
@@ -79,35 +96,55 @@ def items_of(value: Any) -> Any:
 
 
 def public_in(attributes: dict[str, Any]) -> dict[str, Any]:
-    """The attributes whose names do not begin with an underscore."""
-    return {name: one for name, one in attributes.items() if name[:1] != "_"}
+    """Return the attributes whose names do not begin with an underscore."""
+    return {name: attribute for name, attribute in attributes.items() if name[:1] != "_"}
 
 
 class Batch:
-    """Compares plain readings with their holders, all at once and by identity, so that no `__eq__` hides a change."""
+    """Checks whether any of many holders has changed since its shallow copy was taken. All copies must be plain.
 
-    def __init__(self, readings: Collection[Reading]) -> None:
-        containers = [reading for reading in readings if reading.items is not None]
-        filled = [reading for reading in containers if reading.items]
-        self._empty = [reading.holder for reading in containers if not reading.items]
-        self._sets, self._members = _holders_and_items(set, filled)
-        live_dicts, dicts = _holders_and_items(dict, filled)
-        live_lists, lists = _holders_and_items(list, filled)
-        models, records = _models_and_other_records(readings)
-        self._models = [reading.holder for reading in models]
-        self._records = [reading.holder for reading in records]
+    Values are compared by identity, so that no `__eq__` can hide a change. Only keys and the members of sets are
+    compared by equality. The expected lengths, keys and values are flattened into three lists, in this order: lists,
+    dicts, pydantic models, other records, and last the slots of the models. `is_unchanged` must flatten the holders in
+    the same order.
+
+    Attributes:
+        _empty: the containers that were empty.
+        _sets: the non-empty sets.
+        _members: the expected members of each of those sets.
+        _models: the pydantic models, which are compared directly through their `__dict__` and slots.
+        _records: the other records, whose attributes are read again for each check.
+        _dicts: the non-empty dicts, followed by the `__dict__` of each model.
+        _views: the non-empty lists, followed by a live view of the values of each of `_dicts`.
+        _lengths: the expected length of each list, dict and record.
+        _keys: the expected keys of all dicts and records.
+        _values: the expected values of everything.
+    """
+
+    def __init__(self, copies: Collection[Reading]) -> None:
+        containers = [copy for copy in copies if copy.items is not None]
+        non_empty = [copy for copy in containers if copy.items]
+        self._empty = [copy.holder for copy in containers if not copy.items]
+        # Tuples and frozensets cannot change, so they need no check.
+        self._sets, self._members = _holders_and_items(set, non_empty)
+        live_dicts, dicts = _holders_and_items(dict, non_empty)
+        live_lists, lists = _holders_and_items(list, non_empty)
+        models, records = _models_and_other_records(copies)
+        self._models = [copy.holder for copy in models]
+        self._records = [copy.holder for copy in records]
         self._dicts = [*live_dicts, *map(DICT_OF, self._models)]
         self._views = [*live_lists, *map(dict.values, self._dicts)]
 
-        dicts += [_without_slots(reading.attributes) for reading in models]
-        dicts += [reading.attributes for reading in records]
-        slots = [(DICT_OF(reading.holder), *map(reading.attributes.get, _MODEL_SLOTS)) for reading in models]
+        dicts += [_without_slots(copy.attributes) for copy in models]
+        dicts += [copy.attributes for copy in records]
+        # The `__dict__` itself is included, because a view would not show that it was replaced.
+        slots = [(DICT_OF(copy.holder), *map(copy.attributes.get, _MODEL_SLOTS)) for copy in models]
         self._lengths = list(map(len, lists + dicts))
         self._keys = flat(dicts)
         self._values = flat(chain(lists, map(dict.values, dicts), slots))
 
     def is_unchanged(self) -> bool:
-        """Whether each holder has exactly what was read."""
+        """Return whether every holder still contains the same objects as its shallow copy."""
         if any(self._empty) or self._sets != self._members:
             return False
         records = list(map(attributes_of, self._records))
@@ -118,27 +155,33 @@ class Batch:
 
 
 def batch_of(values: list[Any]) -> Batch | None:
-    """Return a batch of all that can be reached from some values; None unless all of it is plain."""
-    readings: dict[int, Reading] = {}
+    """Return a `Batch` that detects a change at any depth inside the values, or in the list of them.
+
+    Return None if any part is not plain, because its changes could go unnoticed.
+    """
+    copy_by_address: dict[int, Reading] = {}
     pending = [values]
     while pending:
         value = pending.pop()
-        if kind_of(value) != "atom" and address(value) not in readings:
-            readings[address(value)] = reading = read(value, is_public=False)
-            if not reading.is_plain:
+        if kind_of(value) != "atom" and address(value) not in copy_by_address:
+            copy_by_address[address(value)] = copy = read(value, is_public=False)
+            if not copy.is_plain:
                 return None
-            pending += reading.parts
-    return Batch(readings.values())
+            pending += copy.parts
+    return Batch(copy_by_address.values())
 
 
-def _models_and_other_records(readings: Collection[Reading]) -> tuple[list[Reading], list[Reading]]:
-    """Set apart the usual pydantic models, whose attributes can be compared without a copy."""
+def _models_and_other_records(copies: Collection[Reading]) -> tuple[list[Reading], list[Reading]]:
+    """Split the copies of records into those of ordinary pydantic models and all others.
+
+    An ordinary model has no slots of its own, so its attributes can be compared without copying them again.
+    """
     models: list[Reading] = []
     others: list[Reading] = []
-    for reading in readings:
-        if reading.items is None:
-            is_usual = reading.attributes.keys() >= set(_MODEL_SLOTS) and _has_only_model_slots(type(reading.holder))
-            (models if is_usual else others).append(reading)
+    for copy in copies:
+        if copy.items is None:
+            is_ordinary_model = copy.attributes.keys() >= set(_MODEL_SLOTS) and _has_only_model_slots(type(copy.holder))
+            (models if is_ordinary_model else others).append(copy)
     return models, others
 
 
@@ -150,6 +193,7 @@ def _without_slots(attributes: dict[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in attributes.items() if name not in _MODEL_SLOTS}
 
 
-def _holders_and_items(cls: type, readings: list[Reading]) -> tuple[list[Any], list[Any]]:
-    chosen = [reading for reading in readings if type(reading.holder) is cls]
-    return [reading.holder for reading in chosen], [reading.items for reading in chosen]
+def _holders_and_items(cls: type, copies: list[Reading]) -> tuple[list[Any], list[Any]]:
+    """Return the holders that have exactly the class `cls`, and the copied items of each."""
+    chosen = [copy for copy in copies if type(copy.holder) is cls]
+    return [copy.holder for copy in chosen], [copy.items for copy in chosen]

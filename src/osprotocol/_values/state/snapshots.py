@@ -1,4 +1,13 @@
-"""What live data holds at one moment, and how it differs later. Only containers are copied, and each on its own."""
+"""Takes snapshots of everything that can be reached from an object, and finds what has changed between two of them.
+
+The runtime takes a snapshot before and after a step to learn what the step has changed in place. A snapshot is not a
+deep copy. It has one shallow copy (`Reading`) of each container or object, which is called the copy's *holder*. Holders
+are matched by identity, so a difference names the very object that has changed.
+
+Snapshots are taken often, so `Snapshot.retaken` reuses the copies of unchanged holders. It can do that for *plain*
+copies: those of built-in containers, models and dataclasses that hold only data. They are grouped in *sections*, each
+of which is checked at once.
+"""
 
 from __future__ import annotations
 
@@ -15,20 +24,21 @@ from osprotocol._values.inspection.kinds import SCALARS, kind_of
 from osprotocol._values.state.readings import Batch, Reading, public_in, read
 
 ABSENT: Final = object()
-"""In place of a key or an attribute that is not there."""
+"""Stands for the value of a key or attribute that does not exist."""
 Extent: TypeAlias = Literal["all", "public", "none"]
-"""Which attributes of an object are data."""
+"""Which attributes of an object are tracked: all of them, the public ones, or none."""
 _SECTION_READINGS: Final = 128
-"""One change makes the next snapshot read its whole section again."""
+"""The number of copies in a section. One change makes the next snapshot copy its whole section again."""
 
 
 class Node(NamedTuple):
-    """The place of a container, a record or an object.
+    """The location of a holder in a snapshot.
 
     Attributes:
-        holder: the live one.
-        parent: where it was found; None for a root.
-        step: from there to it: ``.name`` for an attribute, ``[key]`` for an item. The name of a root.
+        holder: the live container or object.
+        parent: the node in which the holder was found; None for the root.
+        step: how to get from the parent to the holder: the string ``".name"`` for an attribute, or the one-item list
+            ``[key]`` for an item. For the root, its name.
     """
 
     holder: Any
@@ -37,21 +47,29 @@ class Node(NamedTuple):
 
     @property
     def lineage(self) -> list[Node]:
-        """The nodes from its root to it."""
-        found, node = [], self
+        """The nodes from the root down to this one, including both."""
+        below_root, node = [], self
         while node.parent is not None:
-            found.append(node)
+            below_root.append(node)
             node = node.parent
-        return [node, *reversed(found)]
+        return [node, *reversed(below_root)]
 
     @property
     def name(self) -> str:
-        """As code would write it."""
-        return "".join(one.step if isinstance(one.step, str) else repr(one.step) for one in self.lineage)
+        """The path as code would write it, such as ``deps.orders[0]``."""
+        return "".join(node.step if isinstance(node.step, str) else repr(node.step) for node in self.lineage)
 
 
 class Difference(NamedTuple):
-    """The items or the attributes of a node at two moments."""
+    """A change in the items or the attributes of one holder.
+
+    Attributes:
+        node: the holder's location in the earlier snapshot.
+        part: which of the two has changed.
+        before: the earlier shallow copy. Attributes are a dict. Items are a dict, a list or a set, or bytes that
+            identify the content of an array, buffer or stream.
+        after: the later shallow copy, in the same form.
+    """
 
     node: Node
     part: Literal["items", "attributes"]
@@ -60,7 +78,7 @@ class Difference(NamedTuple):
 
     @property
     def keys(self) -> list[Any]:
-        """Of a dict, those that were set or removed."""
+        """For a dict or for attributes, the keys that were added, changed or removed."""
         before, after = self.before, self.after
         changed = [key for key, value in after.items() if not is_same(before.get(key, ABSENT), value)]
         return changed + [key for key in before if key not in after]
@@ -72,41 +90,47 @@ class Difference(NamedTuple):
         start, shorter = 0, min(len(before), len(after))
         while start < shorter and is_same(before[start], after[start]):
             start += 1
-        kept = 0
-        while start + kept < shorter and is_same(before[-1 - kept], after[-1 - kept]):
-            kept += 1
-        return start, len(before) - kept, len(after) - kept
+        common_suffix = 0
+        while start + common_suffix < shorter and is_same(before[-1 - common_suffix], after[-1 - common_suffix]):
+            common_suffix += 1
+        return start, len(before) - common_suffix, len(after) - common_suffix
 
 
-def is_same(one: Any, other: Any) -> bool:
-    """Whether a place that held one value has not changed if it holds the other."""
-    return one is other or (type(one) is type(other) and type(one) in SCALARS and one == other)
+def is_same(first: Any, second: Any) -> bool:
+    """Return whether two values are the same object, or equal JSON scalars of the same class."""
+    return first is second or (type(first) is type(second) and type(first) in SCALARS and first == second)
 
 
 class _Section:
-    """Plain readings that are checked together."""
+    """A group of plain copies, by the address of their holders, with one check of whether all are unchanged."""
 
-    def __init__(self, readings: dict[int, Reading]) -> None:
-        self.readings = readings
-        self.batch = Batch(readings.values())
-        self.size = sum(reading.size for reading in readings.values())
+    def __init__(self, copies: dict[int, Reading]) -> None:
+        self.readings = copies
+        self.batch = Batch(copies.values())
+        self.size = sum(copy.size for copy in copies.values())
 
 
 class Snapshot:
-    """Everything that can be reached from a value.
+    """Shallow copies of all the containers and objects that can be reached from a root value.
 
     Args:
-        name: of the value.
+        name: how paths name the root, for example ``deps``.
         root: the value.
-        extent_of: which attributes of a record or another object count. Of the root, all do.
-        skips: whether to leave out a part, with all that it holds.
-        unchanged: what `retaken` has found to need no reading.
-        covered: the parts of the earlier root, if `unchanged` is exactly what can be reached from them.
+        extent_of: returns which attributes of an object are tracked. All attributes of the root are.
+        skips: returns whether to leave out a part, together with everything inside it.
+        unchanged_sections: for `retaken`, the sections of an earlier snapshot whose copies can be reused.
+        covered_parts: for `retaken`, the parts of the earlier root, if those sections have exactly what can be reached
+            from them.
 
     Attributes:
-        readings: by the address of their holder.
-        partly_read: the readings without private attributes.
-        size: about how many parts it has.
+        readings: the copies by the address of their holders. That of the root comes first.
+        partly_read: the copies that leave out private attributes.
+        size: a rough count of the parts, as a measure of the work that a snapshot takes.
+        _nodes: the nodes that `node_of` has found so far, by the address of their holders.
+        _unexpanded: the queue of `node_of`'s breadth-first search, which resumes on each call.
+        _inherited: the sections of the earlier snapshot that are still valid.
+        _holds_itself: whether a part refers back to the root.
+        _top: the copy of the root; None if the root is not tracked, such as a number.
     """
 
     def __init__(
@@ -115,8 +139,8 @@ class Snapshot:
         root: Any,
         extent_of: Callable[[Any], Extent],
         skips: Callable[[Any], bool] | None = None,
-        unchanged: Sequence[_Section] = (),
-        covered: tuple[Any, ...] = (),
+        unchanged_sections: Sequence[_Section] = (),
+        covered_parts: tuple[Any, ...] = (),
     ) -> None:
         self._root = Node(root, None, name)
         self._nodes = {address(root): self._root}
@@ -124,94 +148,122 @@ class Snapshot:
         self.readings: dict[int, Reading] = {}
         self.partly_read: list[Reading] = []
         self.size = 0
-        self._inherited = unchanged
+        self._inherited = unchanged_sections
         self._holds_itself = False
         self._top = _read(lambda _: "all", skips, root)
         if self._top is not None:
-            self._read_parts(self._top, covered, partial(_read, extent_of, skips))
+            self._read_parts(self._top, covered_parts, partial(_read, extent_of, skips))
 
-    def _read_parts(self, top: Reading, covered: tuple[Any, ...], read_part: Callable[[Any], Reading | None]) -> None:
-        readings, known, root = self.readings, _readings_in(self._inherited), address(top.holder)
-        self._add(root, top)
-        has_only_grown = bool(covered) and root not in known and _is_equal([*covered], [*top.parts[: len(covered)]])
+    def _read_parts(
+        self, root_copy: Reading, covered_parts: tuple[Any, ...], copy_part: Callable[[Any], Reading | None]
+    ) -> None:
+        """Add the root's copy, and then breadth-first a copy of everything in it, reusing the inherited copies."""
+        copies, inherited_copies, root_address = self.readings, _readings_in(self._inherited), address(root_copy.holder)
+        self._add(root_address, root_copy)
+        # If the root begins with the same parts as before, everything inherited is still reachable. It is then adopted
+        # without a traversal, and only the new parts are visited.
+        has_only_grown = (
+            bool(covered_parts)
+            and root_address not in inherited_copies
+            and _is_equal([*covered_parts], [*root_copy.parts[: len(covered_parts)]])
+        )
         if has_only_grown:
-            readings |= known
+            copies |= inherited_copies
             self.size += sum(section.size for section in self._inherited)
-        pending = deque(top.parts[len(covered) :] if has_only_grown else top.parts)
+        pending = deque(root_copy.parts[len(covered_parts) :] if has_only_grown else root_copy.parts)
         while pending:
-            key = address(part := pending.popleft())
-            if key in readings:
-                self._holds_itself |= key == root
-            elif reading := known.get(key) or read_part(part):
-                self._add(key, reading)
-                pending += reading.parts
+            part_address = address(part := pending.popleft())
+            if part_address in copies:
+                self._holds_itself |= part_address == root_address
+            elif copy := inherited_copies.get(part_address) or copy_part(part):
+                self._add(part_address, copy)
+                pending += copy.parts
+        # A section can be passed on to the next snapshot only if all its holders are still parts of this one.
         if not has_only_grown:
-            parts = readings.keys() - {root}
-            self._inherited = [section for section in self._inherited if section.readings.keys() <= parts]
+            reachable = copies.keys() - {root_address}
+            self._inherited = [section for section in self._inherited if section.readings.keys() <= reachable]
 
-    def _add(self, key: int, reading: Reading) -> None:
-        self.readings[key] = reading
-        self.size += reading.size
-        if reading.is_public:
-            self.partly_read.append(reading)
+    def _add(self, holder_address: int, copy: Reading) -> None:
+        self.readings[holder_address] = copy
+        self.size += copy.size
+        if copy.is_public:
+            self.partly_read.append(copy)
 
     def retaken(self, root: Any, extent_of: Callable[[Any], Extent]) -> Snapshot:
-        """Return a snapshot of a value that may have the same parts, such as a conversation with one more message.
+        """Return a new snapshot of `root`, reusing this snapshot's copies of the holders that have not changed.
 
-        What has not changed is not read again. If nothing has, the result may be this snapshot.
+        The root may be another object with mostly the same parts, such as a conversation with one more message. If
+        nothing has changed, the result may be this snapshot itself. The filter `skips` is not passed on.
         """
-        top, name = self._top, self._root.step
+        root_copy, name = self._top, self._root.step
         unchanged = [section for section in self._sections if section.batch.is_unchanged()]
+        # This holds if every copy except the root's is in an unchanged section.
         are_parts_unchanged = sum(len(section.readings) for section in unchanged) == len(self.readings) - 1
-        if top is None or not (top.is_plain and are_parts_unchanged) or self._holds_itself:
-            return Snapshot(name, root, extent_of, unchanged=unchanged)
-        if root is top.holder and Batch([top]).is_unchanged():
+        if root_copy is None or not (root_copy.is_plain and are_parts_unchanged) or self._holds_itself:
+            return Snapshot(name, root, extent_of, unchanged_sections=unchanged)
+        if root is root_copy.holder and Batch([root_copy]).is_unchanged():
             return self
-        return Snapshot(name, root, extent_of, unchanged=unchanged, covered=top.parts)
+        return Snapshot(name, root, extent_of, unchanged_sections=unchanged, covered_parts=root_copy.parts)
 
     @cached_property
     def _sections(self) -> list[_Section]:
-        """Its plain readings, except that of the root, which is the most likely to change or go."""
+        """The plain copies, grouped into sections. The root is left out, because it is the most likely to change."""
+        # Keep the full sections and regroup the rest, so that small sections do not accumulate.
         sections = [section for section in self._inherited if len(section.readings) == _SECTION_READINGS]
-        others = filterfalse(_readings_in(sections).__contains__, islice(self.readings, 1, None))
-        plain = (key for key in others if self.readings[key].is_plain)
-        while readings := {key: self.readings[key] for key in islice(plain, _SECTION_READINGS)}:
-            sections.append(_Section(readings))
+        ungrouped = filterfalse(_readings_in(sections).__contains__, islice(self.readings, 1, None))
+        plain_addresses = (holder_address for holder_address in ungrouped if self.readings[holder_address].is_plain)
+        while copies := {
+            holder_address: self.readings[holder_address]
+            for holder_address in islice(plain_addresses, _SECTION_READINGS)
+        }:
+            sections.append(_Section(copies))
         return sections
 
     def __contains__(self, value: Any) -> bool:
         return address(value) in self.readings
 
     def node_of(self, holder: Any) -> Node:
-        """Return the nearest place of something that it contains. Only changes need one, so it is found on demand."""
+        """Return the node with the shortest path to a holder, which must be in this snapshot.
+
+        Only changed holders need a path, so paths are searched for on demand.
+        """
         while address(holder) not in self._nodes:
             parent = self._unexpanded.popleft()
-            for step, part in _steps_in(self.readings[address(parent.holder)]):
+            for segment, part in _steps_in(self.readings[address(parent.holder)]):
                 if part in self and address(part) not in self._nodes:
-                    self._nodes[address(part)] = node = Node(part, parent, step)
+                    self._nodes[address(part)] = node = Node(part, parent, segment)
                     self._unexpanded.append(node)
         return self._nodes[address(holder)]
 
     def differences(self, later: Snapshot) -> list[Difference]:
-        """What has changed in the holders that are still there. A new one is part of the change that added it."""
+        """Return the changes from this snapshot to a later one, in the holders that both contain.
+
+        A new holder gets no difference of its own, because it is part of the change that added it.
+        """
         if later is self:
             return []
-        found = []
-        for key, then in self.readings.items():
-            now = later.readings.get(key, then)
-            if now is then:
+        differences = []
+        for holder_address, old_copy in self.readings.items():
+            new_copy = later.readings.get(holder_address, old_copy)
+            # The holder is gone, or its copy was reused because it is unchanged.
+            if new_copy is old_copy:
                 continue
-            if not _is_equal(then.items, now.items):
-                found.append(Difference(self.node_of(then.holder), "items", then.items, now.items))
-            before, after = then.attributes, now.attributes
-            if then.is_public != now.is_public:
+            if not _is_equal(old_copy.items, new_copy.items):
+                differences.append(Difference(self.node_of(old_copy.holder), "items", old_copy.items, new_copy.items))
+            before, after = old_copy.attributes, new_copy.attributes
+            # Only one of the copies has the private attributes, so those cannot be compared.
+            if old_copy.is_public != new_copy.is_public:
                 before, after = public_in(before), public_in(after)
             if not _is_equal(before, after):
-                found.append(Difference(self.node_of(then.holder), "attributes", before, after))
-        return found
+                differences.append(Difference(self.node_of(old_copy.holder), "attributes", before, after))
+        return differences
 
 
 def _read(extent_of: Callable[[Any], Extent], skips: Callable[[Any], bool] | None, value: Any) -> Reading | None:
+    """Return a shallow copy of a value, or None if the value is not tracked.
+
+    Immutable values, callables and iterators other than in-memory streams never are.
+    """
     kind = kind_of(value)
     if kind in ("atom", "callable") or (skips and skips(value)):
         return None
@@ -222,28 +274,31 @@ def _read(extent_of: Callable[[Any], Extent], skips: Callable[[Any], bool] | Non
 
 
 def _readings_in(sections: Sequence[_Section]) -> dict[int, Reading]:
-    found: dict[int, Reading] = {}
+    """Return the copies in all sections, by the address of their holders."""
+    copies: dict[int, Reading] = {}
     for section in sections:
-        found |= section.readings
-    return found
+        copies |= section.readings
+    return copies
 
 
-def _steps_in(reading: Reading) -> Iterator[tuple[Any, Any]]:
-    """Yield the parts of a reading, each with the step that leads to it."""
-    if not reading.parts:
+def _steps_in(copy: Reading) -> Iterator[tuple[Any, Any]]:
+    """Yield each part of a copy that is not a JSON scalar, as a pair of its `Node.step` and the part."""
+    if not copy.parts:
         return
-    items = reading.items
+    items = copy.items
     if isinstance(items, dict | list):
         pairs = items.items() if isinstance(items, dict) else enumerate(items)
         yield from (([key], part) for key, part in pairs if type(part) not in SCALARS)
-    yield from ((f".{name}", part) for name, part in reading.attributes.items() if type(part) not in SCALARS)
+    yield from ((f".{name}", part) for name, part in copy.attributes.items() if type(part) not in SCALARS)
 
 
 def _is_equal(before: Any, after: Any) -> bool:
+    """Return whether two shallow copies have the same parts in the same order, as `is_same` compares them."""
     if not isinstance(before, dict | list):
         return bool(before == after)
     if len(before) != len(after):
         return False
     if isinstance(before, dict):
         return _is_equal(list(before), list(after)) and _is_equal(list(before.values()), list(after.values()))
+    # The first test is a faster way to the usual result.
     return all(map(is_, before, after)) or all(map(is_same, before, after))

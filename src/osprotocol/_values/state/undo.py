@@ -1,9 +1,14 @@
-"""Takes back what one of several writers did to live data, and leaves what the others have done since.
+"""Undoes one step's changes to shared objects, and keeps what other steps have changed since.
 
-Stored steps have these forms. Each is `at` a path, and has one of:
+When a step finishes, its record includes the changes of steps that are still running beside it. If such a step is
+interrupted and runs again, it would make its changes twice. So the record also has an *undo* for each of them, which
+`_runtime/shared_state.py` applies before the step runs again.
 
-    keys, attributes   for each key, its values `before` and `after`; one is left out where the key was not there
-    added, removed     items of a list, and `from` where; or members of a set
+An undo is a JSON object whose key ``at`` is the path of the *holder*, the container or object that was changed. Stored
+steps have these forms:
+
+    keys, attributes   for each key, its values ``before`` and ``after``; one is left out if the key was absent
+    added, removed     items of a list, with the index ``from`` which they were changed; or members of a set
 """
 
 from __future__ import annotations
@@ -31,15 +36,19 @@ from osprotocol._values.tagged.data import UnstorableError
 _NUMBERS = (int, float, Decimal)
 
 
-def undo_of(difference: Difference, now: Snapshot) -> Change | None:
-    """What takes a difference back in data that is as `now`; None if its holder is gone.
+def undo_of(difference: Difference, snapshot: Snapshot) -> Change | None:
+    """Return the undo for a difference, or None if its holder is no longer in the data.
+
+    Args:
+        difference: the change to undo.
+        snapshot: the data as it will be when the undo is read. The undo's paths refer to it.
 
     Raises:
-        UnstorableError: that cannot be stored.
+        UnstorableError: a value cannot be stored, or the holder is an array, a buffer or a stream.
     """
-    if difference.node.holder not in now:
+    if difference.node.holder not in snapshot:
         return None
-    node, before, after = now.node_of(difference.node.holder), difference.before, difference.after
+    node, before, after = snapshot.node_of(difference.node.holder), difference.before, difference.after
     undo: Change
     if isinstance(after, dict):
         sides = ("before", before), ("after", after)
@@ -52,49 +61,64 @@ def undo_of(difference: Difference, now: Snapshot) -> Change | None:
         undo = {"added": list(after - before), "removed": list(before - after)}
     else:
         raise UnstorableError(node.holder)
-    return {"at": path_of(node), **PatchWriter(now).write(undo)}
+    return {"at": path_of(node), **PatchWriter(snapshot).write(undo)}
 
 
 def action_of(undo: Change, root: Any) -> Callable[[], None]:
-    """What carries it out later. The data must be as when it was written."""
+    """Resolve a stored undo, and return a function that applies it later.
+
+    The data under `root` must be as it was when the undo was written, but may change before the function is called.
+    """
     reader = PatchReader(root)
     return partial(_undo, reader.find(undo["at"]), reader.read({key: undo[key] for key in undo if key != "at"}))
 
 
 def _undo(holder: Any, undo: Change) -> None:
+    """Apply a decoded undo to its holder."""
     if "attributes" in undo:
         put_attributes(holder, _earlier(attributes_of(holder), undo["attributes"]))
     elif "keys" in undo:
         put_items(holder, _earlier(items_of(holder), undo["keys"]), [])
     elif "from" in undo:
         items = items_of(holder)
+        # Other steps may have shifted the items, so remove the match that is nearest to the original index.
         for added in undo["added"]:
-            places = [at for at, item in enumerate(items) if _is(item, added)]
-            if places:
-                del items[min(places, key=lambda at: abs(at - undo["from"]))]
+            indexes = [index for index, item in enumerate(items) if _is(item, added)]
+            if indexes:
+                del items[min(indexes, key=lambda index: abs(index - undo["from"]))]
         items[undo["from"] : undo["from"]] = undo["removed"]
         put_list(holder, items)
     else:
         put_members(holder, undo["removed"], undo["added"])
 
 
-def _is(one: Any, other: Any) -> bool:
-    is_value = kind_of(one) == "atom" or isinstance(one, tuple | frozenset)
-    return one is other or (is_value and type(one) is type(other) and one == other)
+def _is(first: Any, second: Any) -> bool:
+    """Return whether two values are the same object, or equal immutable values of the same class."""
+    is_value = kind_of(first) == "atom" or isinstance(first, tuple | frozenset)
+    return first is second or (is_value and type(first) is type(second) and first == second)
 
 
-def _earlier(now: dict[Any, Any], keys: dict[Any, dict[str, Any]]) -> dict[Any, Any]:
-    found = {}
-    for key, sides in keys.items():
-        value, before, after = now.get(key, ABSENT), sides.get("before", ABSENT), sides.get("after", ABSENT)
+def _earlier(current: dict[Any, Any], sides_by_key: dict[Any, dict[str, Any]]) -> dict[Any, Any]:
+    """Return the value that each changed key would have without the step's change. `ABSENT` means to delete the key.
+
+    A key that still has the step's value gets its earlier one. If another step has changed it since, numbers are
+    assumed to be counters and strings to be appended to. After a change from 1 to 3, a current 7 becomes 5. After a
+    change from "a" to "ab", a current "abc" becomes "ac". The result is wrong if the other step assigned its value
+    instead. Any other key is left out, and so keeps its current value.
+    """
+    reverted = {}
+    for key, sides in sides_by_key.items():
+        value, before, after = current.get(key, ABSENT), sides.get("before", ABSENT), sides.get("after", ABSENT)
         if _is(value, after):
-            found[key] = before
-        elif all(type(one) in _NUMBERS for one in (value, after)) and (before is ABSENT or type(before) in _NUMBERS):
-            found[key] = value - (after - (0 if before is ABSENT else before))
+            reverted[key] = before
+        elif all(type(operand) in _NUMBERS for operand in (value, after)) and (
+            before is ABSENT or type(before) in _NUMBERS
+        ):
+            reverted[key] = value - (after - (0 if before is ABSENT else before))
         elif (
-            all(type(one) is str for one in (value, before, after))
+            all(type(operand) is str for operand in (value, before, after))
             and value.startswith(after)
             and after.startswith(before)
         ):
-            found[key] = before + value[len(after) :]
-    return found
+            reverted[key] = before + value[len(after) :]
+    return reverted
