@@ -79,6 +79,7 @@ def _pandas(value: Any) -> list[Any]:
 
 
 def _column(column: Any) -> list[Any]:
+    """Return the parts of a pandas series without its index: where values are missing, and all other values."""
     pandas = sys.modules["pandas"]
     if isinstance(column.dtype, pandas.CategoricalDtype):
         return [column.cat.ordered, column.cat.categories, _column(column.cat.codes)]

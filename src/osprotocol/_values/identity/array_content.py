@@ -52,6 +52,7 @@ def _pandas(value: Any) -> tuple[str, list[Any]]:
 
 
 def _cells(column: Any) -> Any:
+    """Return the values of a pandas series or index: a numpy array, or an extension array for other dtypes."""
     if not isinstance(column.dtype, sys.modules["numpy"].dtype):
         return column.array
     return column.to_numpy()

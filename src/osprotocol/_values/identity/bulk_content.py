@@ -215,7 +215,7 @@ class _Columns:
         return contents
 
     def _distinct(self, values: list[Any], paths: list[str]) -> list[Any]:
-        """Each object is read once: the members of an enum are few."""
+        """Read a column of other immutable values, such as enum members, reading each distinct object once."""
         reader, ids = Content(is_portable=True), list(map(address, values))
         contents = {object_id: reader.read(value) for object_id, value in dict(zip(ids, values, strict=True)).items()}
         # The result for such a value depends on `is_portable`, which this class does not know.

@@ -98,6 +98,7 @@ class Copier:
         return clone
 
     def _all(self, values: list[Any]) -> list[Any]:
+        """Copy a column of values, with the garbage collector paused. The result may be `values` itself."""
         return columns.without_collections(columns.by_class, self._of_class, values)
 
     def _of_class(self, cls: type, values: list[Any]) -> list[Any]:

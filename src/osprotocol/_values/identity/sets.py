@@ -36,6 +36,7 @@ def in_order(items: Iterable[T]) -> Iterable[T]:
 
 
 def _rank(member: Any) -> tuple[Any, ...]:
+    """Return a sort key for members of mixed classes: numbers, strings, tuples, and then others by content."""
     if isinstance(member, int | float | str):
         return isinstance(member, str), member
     return (2, *map(_rank, member)) if isinstance(member, tuple) else (3, canonical(member), type(member).__name__)

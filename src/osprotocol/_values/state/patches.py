@@ -51,7 +51,7 @@ def path_of(node: Node) -> list[Any]:
 
 
 class PatchWriter(ObjectWriter):
-    """Writes the differences from a snapshot."""
+    """Writes differences as changes. An object in the given snapshot is written as a reference to its path."""
 
     def __init__(self, snapshot: Snapshot) -> None:
         super().__init__()
@@ -169,9 +169,14 @@ class PatchReader(ExceptionReader):
         return self.find(data["value"]) if name == _AT else super()._tagged(name, data)
 
     def apply(self, changes: list[Change], is_shared: Callable[[Any], bool]) -> list[list[Any]]:
-        """Make changes. What `is_shared` with other runs may have gone on since, and is changed only if it has not.
+        """Apply changes, and return the paths at which they overwrote an unexpected value.
 
-        Returns the paths at which something else was overwritten than when the change was stored.
+        A value is unexpected if it is not the one that the change replaced when it was stored.
+
+        Args:
+            changes: the changes of one record.
+            is_shared: returns whether a holder is shared with other runs. Such a holder may have changed since, so it
+                is left alone if it has an unexpected value.
 
         Raises:
             LookupError: a path leads nowhere, or a class is not loaded.

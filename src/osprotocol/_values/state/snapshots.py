@@ -85,7 +85,10 @@ class Difference(NamedTuple):
 
     @property
     def span(self) -> tuple[int, int, int]:
-        """Of a list: where the difference begins, and where it ends before and after."""
+        """For a list, the changed slice as ``(start, old_end, new_end)``.
+
+        ``after[start:new_end]`` has replaced ``before[start:old_end]``.
+        """
         before, after = self.before, self.after
         start, shorter = 0, min(len(before), len(after))
         while start < shorter and is_same(before[start], after[start]):
