@@ -412,7 +412,7 @@ class EmbeddedEngine:
                 decision = transaction.apply(key, keyed_command, request_id, who)
             except (RequestNotFoundError, InvalidTransitionError):
                 if isinstance(command, c.Vote | c.Respond | c.Delegate) and request_id is None:
-                    retention.raise_if_decided(transaction, key, command)
+                    interrupts.raise_if_decided(transaction, key, command)
                 raise
             if decision.error is not None:
                 rejections.append(decision.error)

@@ -1,10 +1,11 @@
-"""What an answer to an interrupt needs beyond the state of its run: a look at the child runs, and a line in the log."""
+"""What an answer needs beyond the state of its run: a look at child runs and closed requests, and a log line."""
 
 from __future__ import annotations
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.interrupts import is_interrupt, open_requests_for
+from osprotocol._lifecycle.interrupts import counts_as, is_interrupt, open_requests_for
 from osprotocol._lifecycle.state import Decision, RunState
+from osprotocol._lifecycle.votes import check_not_decided
 from osprotocol._store.rows import LogRow
 from osprotocol._store.transaction import Transaction
 from osprotocol._text.refusals import TEXT_IS_TRUE, is_refusal
@@ -30,6 +31,16 @@ def check_no_approval_below(transaction: Transaction, run: RunState, command: c.
         error = RequestNotFoundError(run.id, "", "approval")
         error._addition = "; a child run has one, so answer that or the interrupt by its id, from 'osp inbox'"
         raise error
+
+
+def raise_if_decided(transaction: Transaction, key: int, command: c.Vote | c.Respond | c.Delegate) -> None:
+    """For an answer that no request waits for, raise the error that says how the last request was decided."""
+    kinds = {c.Vote: ("approval",), c.Respond: ("input", "attention")}.get(type(command), ("approval", "input"))
+    requests = [request for request in transaction.requests(key) if counts_as(request, kinds)]
+    state = transaction.state(key)
+    if requests:
+        answered = [response["by"] for response in decode(requests[-1].responses)]
+        check_not_decided(state.id, state.is_final, requests[-1].id, requests[-1].status, answered)
 
 
 def log_answer(transaction: Transaction, command: c.Command, decision: Decision) -> None:

@@ -27,15 +27,12 @@ from osprotocol._engine.runs.retention_facts import (
 from osprotocol._engine.runs.retention_plan import DeletionPlan, Obstacle, find_obstacle, plan_deletion, plan_heirs
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STEP_LIMITS
-from osprotocol._lifecycle.interrupts import counts_as
 from osprotocol._lifecycle.state import RunState
-from osprotocol._lifecycle.votes import check_not_decided
 from osprotocol._store import message_scope
 from osprotocol._store.interface import Store
 from osprotocol._store.tallies import count_deleted
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.transaction import REPLY_KEPT_US, Transaction
-from osprotocol._values.json import decode
 from osprotocol.engine import Acting, operating_system_user
 from osprotocol.errors import (
     DuplicateRequestError,
@@ -253,13 +250,3 @@ def touch(transaction: Transaction) -> None:
     """Probe whether the store is writable: write as much as a small run takes, then free most of it."""
     for value in ("." * _TOUCHED_CHARACTERS, str(transaction.now)):
         transaction.execute("put_setting", "touched", value)
-
-
-def raise_if_decided(transaction: Transaction, key: int, command: c.Vote | c.Respond | c.Delegate) -> None:
-    """For an answer that no request waits for, raise the error that says how the last request was decided."""
-    kinds = {c.Vote: ("approval",), c.Respond: ("input", "attention")}.get(type(command), ("approval", "input"))
-    requests = [request for request in transaction.requests(key) if counts_as(request, kinds)]
-    state = transaction.state(key)
-    if requests:
-        answered = [response["by"] for response in decode(requests[-1].responses)]
-        check_not_decided(state.id, state.is_final, requests[-1].id, requests[-1].status, answered)
