@@ -1,43 +1,72 @@
 """Records the ticks whose runs were deleted or pruned, so that nothing starts them again.
 
-Evenly spaced ticks share one row. The rows do not depend on the schedule's rule, and outlive the schedule, as the
-ids of its runs do.
+A tick is an instant at which a schedule starts a run. Evenly spaced ticks share one row, a `_TickRange`. The rows do
+not depend on the schedule's rule, and outlive the schedule, as the ids of its runs do.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from itertools import groupby
+from typing import NamedTuple
 
 from osprotocol._lifecycle.schedules import tick_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.transaction import Transaction
 
 
+class _TickRange(NamedTuple):
+    """A row of ``deleted_ticks``, in microseconds. For example, (10, 30, 10) stands for the ticks 10, 20 and 30."""
+
+    first_at: int
+    last_at: int  # inclusive
+    step_us: int = 1  # the distance between two ticks; without meaning while there is only one
+
+    def includes(self, tick: int) -> bool:
+        """Return whether a tick is one of this range."""
+        return self.first_at <= tick <= self.last_at and (tick - self.first_at) % self.step_us == 0
+
+    def can_append(self, tick: int) -> bool:
+        """Return whether the range stays evenly spaced with a later tick. A second tick sets the step."""
+        is_single = self.first_at == self.last_at
+        return self.last_at < tick and (is_single or tick == self.last_at + self.step_us)
+
+
 def record(transaction: Transaction, deleted: Iterable[RunState]) -> None:
     """Record the ticks of runs that are being deleted."""
     ticks = sorted({tick for state in deleted if (tick := tick_of(state.seed, state.labels)) is not None})
-    by_schedule = [(name, [tick.at for tick in own]) for name, own in groupby(ticks, lambda tick: tick.schedule)]
-    transaction.lock(*(f"schedule {name}" for name, _ in by_schedule))
-    transaction.for_each(lambda one, item: _add(one, *item), by_schedule)
+    ticks_by_schedule = {name: [tick.at for tick in own] for name, own in groupby(ticks, lambda tick: tick.schedule)}
+    transaction.lock(*(f"schedule {name}" for name in ticks_by_schedule))
+
+    def add_schedule(transaction: Transaction, schedule: str) -> None:
+        _add_ticks(transaction, schedule, ticks_by_schedule[schedule])
+
+    transaction.for_each(add_schedule, list(ticks_by_schedule))
 
 
-def _add(transaction: Transaction, name: str, ticks: list[int]) -> None:
-    known = among(transaction, name, ticks)
-    new = [tick for tick in ticks if tick not in known]
-    stored = transaction.for_each(lambda one, tick: one.rows("deleted_ticks_before", name, tick), new)
-    written: list[tuple[int, ...]] = []
-    for tick, rows in zip(new, stored, strict=True):
-        first, last, step = max(written + rows, key=lambda row: row[1], default=(0, tick, 1))
-        if last < tick and (first == last or tick == last + step):
-            transaction.execute("extend_deleted_ticks", name, first, last, tick)
-            written = [(first, tick, tick - last)]
+def _add_ticks(transaction: Transaction, schedule: str, ticks: list[int]) -> None:
+    """Append each of a schedule's ascending `ticks` to the nearest range before it, or else begin a new range."""
+
+    def read_range_before(transaction: Transaction, tick: int) -> _TickRange | None:
+        return next(map(_TickRange._make, transaction.rows("deleted_ticks_before", schedule, tick)), None)
+
+    recorded = find_deleted(transaction, schedule, ticks)
+    new_ticks = [tick for tick in ticks if tick not in recorded]
+    stored_ranges = transaction.for_each(read_range_before, new_ticks)
+    last_written: _TickRange | None = None  # all reads came before the writes, so they do not show this range
+    for tick, stored in zip(new_ticks, stored_ranges, strict=True):
+        nearest = max(filter(None, (last_written, stored)), key=lambda earlier: earlier.last_at, default=None)
+        if nearest is not None and nearest.can_append(tick):
+            transaction.execute("extend_deleted_ticks", schedule, nearest.first_at, nearest.last_at, tick)
+            last_written = _TickRange(nearest.first_at, tick, step_us=tick - nearest.last_at)
         else:
-            transaction.execute("add_deleted_tick", name, tick)
-            written = [(tick, tick, 1)]
+            transaction.execute("add_deleted_tick", schedule, tick)
+            last_written = _TickRange(tick, tick)
 
 
-def among(transaction: Transaction, name: str, ticks: Sequence[int]) -> set[int]:
+def find_deleted(transaction: Transaction, schedule: str, ticks: Sequence[int]) -> set[int]:
     """Return those of a schedule's `ticks`, given in ascending order, whose run was deleted."""
-    rows = transaction.rows("deleted_ticks_between", name, ticks[0], ticks[-1]) if ticks else []
-    return {tick for first, last, step in rows for tick in ticks if first <= tick <= last and not (tick - first) % step}
+    if not ticks:
+        return set()
+    ranges = map(_TickRange._make, transaction.rows("deleted_ticks_between", schedule, ticks[0], ticks[-1]))
+    return {tick for tick_range in ranges for tick in ticks if tick_range.includes(tick)}

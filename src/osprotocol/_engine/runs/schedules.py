@@ -174,7 +174,9 @@ def _cancel(transaction: Transaction, schedule: Schedule, runs: list[UnfinishedR
 
 def _had_run(transaction: Transaction, tick: Tick, staged: list[RunState]) -> bool:
     """Return whether a tick has a run, or had one that was deleted."""
-    return _exists(transaction, tick.run_id, staged) or bool(deleted_ticks.among(transaction, tick.schedule, [tick.at]))
+    if _exists(transaction, tick.run_id, staged):
+        return True
+    return tick.at in deleted_ticks.find_deleted(transaction, tick.schedule, [tick.at])
 
 
 def _exists(transaction: Transaction, run_id: str, staged: list[RunState]) -> bool:
@@ -274,7 +276,8 @@ def backfill(
         what = f"runs of schedule {name} in this period"
         raise LimitExceededError(what, len(ticks), "BACKFILLED_RUNS", limits.BACKFILLED_RUNS)
     transaction.audit("schedule.backfill", who, None, {"schedule": name, "runs": len(ticks)}, by=by)
-    starter, deleted = by if who is None else who.person, deleted_ticks.among(transaction, name, ticks)
+    starter = by if who is None else who.person
+    deleted = deleted_ticks.find_deleted(transaction, name, ticks)
     ids, staged, period = [], _staged(transaction).get(name, []), restored_period(transaction)
     transaction.prefetch("load_run_by_id", ((Tick(name, tick).run_id,) for tick in ticks))
     if transaction.is_dry:
