@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from datetime import datetime
 
 from osprotocol._engine.runs.deadlocks import Holder, all_cycles
-from osprotocol._engine.views.durations import History, read_buckets, read_history
+from osprotocol._engine.views.durations import BucketTotal, History, read_buckets, read_history
 from osprotocol._engine.views.period_medians import (
     Answers,
     Figures,
@@ -38,7 +38,7 @@ class Diagnostics:
         """Return since when schedules have been skipping their runs."""
         return await self._database.read(skipping_since)
 
-    async def duration_buckets(self) -> dict[tuple[str, str, int], tuple[int, int]]:
+    async def duration_buckets(self) -> dict[tuple[str, str, int], BucketTotal]:
         """Return the counters of the duration histogram."""
         return await self._database.read(read_buckets)
 

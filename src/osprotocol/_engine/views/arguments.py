@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from itertools import islice
-from typing import Any
+from typing import Any, NamedTuple
 
 from pydantic_core import from_json
 
@@ -36,6 +36,13 @@ def secret_schema(workflow: Workflow[..., Any]) -> str | None:
     except Exception:  # noqa: BLE001 - whoever starts or executes a run gets that error
         return None
     return text if '"writeOnly"' in text or '"password"' in text else None
+
+
+class _Leaf(NamedTuple):
+    """A text, number or truth value among the arguments of a run."""
+
+    path: str  # the names that lead to it
+    text: str
 
 
 class Arguments:
@@ -75,9 +82,9 @@ class Arguments:
     def _excerpt(self, reader: Reader, key: int, workflow: str) -> str:
         text, metadata = (reader.rows_for_display("start_of_input", (key, *_START_AND_METADATA)) or [(None, None)])[0]
         value = hide(_beginning(text or "null"), mark_of(metadata))
-        pairs = list(leaves(self._redacted(reader, workflow, value)))
+        pairs = list(map(_Leaf._make, leaves(self._redacted(reader, workflow, value))))
         for word in self._words:
-            pairs.sort(key=lambda pair: word not in pair[1].lower())
+            pairs.sort(key=lambda leaf: word not in leaf.text.lower())
         parts = (
             f"{path.rpartition('.')[2]}={cut(one, VALUE_CHARACTERS)}".removeprefix("=")
             for path, one in islice(pairs, EXCERPT_CHARACTERS)

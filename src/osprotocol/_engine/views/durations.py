@@ -37,6 +37,22 @@ class Ended(NamedTuple):
     weight: float = 1
 
 
+class _Span(NamedTuple):
+    """The runs of a workflow that ended with a status in one hour: the arguments of ``count_in_span``."""
+
+    workflow: str
+    status: str
+    since: int
+    until: int
+
+
+class BucketTotal(NamedTuple):
+    """The counters of one bucket of the duration histogram."""
+
+    runs: int  # that have ever ended with a duration in this bucket
+    total_ms: int  # the sum of their durations
+
+
 class History(NamedTuple):
     """Two days of a workflow.
 
@@ -72,7 +88,7 @@ def count_of(runs: Iterable[Ended], status: str) -> int:
 def read_ended(reader: Reader, workflows: Collection[str], now: int, hours: int) -> Iterator[Ended]:
     """Yield a sample of the runs that completed or failed in each of the last hours."""
     ends = range(now + 1, now + 1 - hours * HOUR_US, -HOUR_US)
-    spans = [(name, status, end - HOUR_US, end) for name in workflows for status in OUTCOMES for end in ends]
+    spans = [_Span(name, status, end - HOUR_US, end) for name in workflows for status in OUTCOMES for end in ends]
     newest = (("newest_of_workflow", (name, ALL_ROWS, _CHILD_PAGES[0])) for name in workflows)
     reader.fetch([*newest, *(("ended_in_span", (*span, _SAMPLE)) for span in spans)])
     rows_by_span = {span: reader.rows_for_display("ended_in_span", (*span, _SAMPLE)) for span in spans}
@@ -80,7 +96,7 @@ def read_ended(reader: Reader, workflows: Collection[str], now: int, hours: int)
     for span, rows in rows_by_span.items():
         weight = scalar(reader.rows_for_display("count_in_span", span)) / _SAMPLE if len(rows) == _SAMPLE else 1
         for key, queue, ended_at, length in rows:
-            yield Ended(span[0], key, queue, span[1], (now - ended_at) // HOUR_US, length or 0, weight)
+            yield Ended(span.workflow, key, queue, span.status, (now - ended_at) // HOUR_US, length or 0, weight)
     for runs in reader.map(lambda name: [*_ended_children(reader, name, now - hours * HOUR_US, now)], list(workflows)):
         yield from runs
 
@@ -94,7 +110,10 @@ def _ended_children(reader: Reader, workflow: str, since: int, now: int) -> Iter
             has_children |= parent is not None
             if parent is not None and status in OUTCOMES and since < ended_at <= now:
                 yield Ended(workflow, before, queue, status, (now - ended_at) // HOUR_US, length or 0)
-        if len(rows) < size or not has_children or rows[-1][-1] < since:
+        if len(rows) < size or not has_children:
+            return
+        *_, oldest_created_at = rows[-1]
+        if oldest_created_at < since:
             return
 
 
@@ -115,7 +134,9 @@ def read_history(reader: Reader, workflow: str, now: int) -> History:
     return History(runs, steps)
 
 
-def read_buckets(reader: Reader) -> dict[tuple[str, str, int], tuple[int, int]]:
-    """Return, by workflow, outcome and bucket, how many runs have ever ended and their total milliseconds."""
+def read_buckets(reader: Reader) -> dict[tuple[str, str, int], BucketTotal]:
+    """Return the counters of the duration histogram, by workflow, outcome and number of the bucket."""
     rows = reader.rows("duration_buckets")
-    return {(name, status, bucket): (int(runs), int(total_ms)) for name, status, bucket, runs, total_ms in rows}
+    return {
+        (name, status, bucket): BucketTotal(int(runs), int(total_ms)) for name, status, bucket, runs, total_ms in rows
+    }

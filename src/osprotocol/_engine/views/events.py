@@ -61,7 +61,8 @@ class EventCursor:
         self.after = after
         self._key = key
         self._ids: dict[int, str] = {}
-        self._last: tuple[str, wire.Event] | None = None
+        self._last: wire.Event | None = None  # the newest that was returned
+        self._server = ""  # the database server that is known to have that event
 
     def read(self, reader: Reader, limit: int) -> list[wire.Event]:
         """Return the next events, and move past them.
@@ -70,14 +71,13 @@ class EventCursor:
             StoreError: a failover has lost the last event that was returned.
         """
         found = events_after(reader, self._key, self.after, limit, self._ids)
-        if self._last is not None and self._last[0] != reader.server:
-            last = self._last[1]
+        if (last := self._last) is not None and self._server != reader.server:
             stored = reader.rows("visible_heads_since", (last.cursor - 1, 1))
             if [(cursor, to_datetime(at)) for cursor, _, _, at, _ in stored] != [(last.cursor, last.at)]:
                 raise StoreError("the database", "a failover has lost events of this stream; read them again")
-            self._last = reader.server, last
+            self._server = reader.server
         if found:
-            self._last = reader.server, found[-1]
+            self._last, self._server = found[-1], reader.server
             self.after = found[-1].cursor if self._key is None else found[-1].number
         return found
 

@@ -60,6 +60,13 @@ _BOUNDS = (
 )
 
 
+class _Listed(NamedTuple):
+    """A run or a request on a page."""
+
+    key: int  # of its row; the cursor of the next page is made from it
+    shown: RunSnapshot | Request
+
+
 class RunPage:
     """A page of runs, newest first unless the filter says otherwise. Call `read` until it returns True."""
 
@@ -75,7 +82,7 @@ class RunPage:
         self._needs_no_slices = is_narrow or self._where in ([], [_OF_WORKFLOW])
         self._keys = _keys(filter)
         self._is_past = bool(filter.labels) or filter.ended_before is not None
-        self._found: list[tuple[int, RunSnapshot]] = []
+        self._found: list[_Listed] = []
         self._arguments = Arguments(_searched(filter.arguments or "", "arguments"))
         self._is_searching, self._since = bool(filter.arguments), 0
         if self._is_searching:
@@ -169,7 +176,7 @@ class RunPage:
         runs = reader.map(lambda row: _shown_run(reader, row), rows)
         excerpts = self._arguments.excerpts(reader, [*map(_key_and_name, rows)])
         for row, run, excerpt in zip(rows, runs, excerpts, strict=True):
-            self._found.append((row[_KEY], run.model_copy(update={"excerpt": excerpt})))
+            self._found.append(_Listed(row[_KEY], run.model_copy(update={"excerpt": excerpt})))
 
     def _matches_failure(self, row: tuple[Any, ...]) -> bool:
         return reason_in(*(row[column] for column in _READ_FOR_REASON)).id == self._failure
@@ -207,7 +214,7 @@ def count_and_ids(reader: Reader, filter: Filter, dialect: Dialect, also: str, m
     """Return how many runs match a filter and a fixed condition, and the first of their ids."""
     where, values = conditions(filter, dialect)
     if keys := _keys(filter):
-        where, values = [*where, f"r.key IN ({keys[0]})"], values + keys[1]
+        where, values = [*where, f"r.key IN ({keys.sql})"], values + keys.values
     sql = f"SELECT count(*) OVER (), r.id FROM runs r WHERE {' AND '.join((also, *where))} ORDER BY r.key LIMIT {most}"  # noqa: S608
     rows = reader.rows_for_display(sql, values)
     return scalar(rows, 0), [run_id for _, run_id in rows]
@@ -220,10 +227,9 @@ def _shown_run(reader: Reader, row: tuple[Any, ...]) -> RunSnapshot:
         return damaged_run(RunState(*row))
 
 
-def _page(found: Sequence[tuple[int, Any]], limit: int) -> Page[Any]:
-    keys = [key for key, _ in found]
-    following = str(keys[limit - 1]) if len(keys) > limit else None
-    return Page(items=tuple(item for _, item in found[:limit]), next_cursor=following)
+def _page(listed: Sequence[_Listed], limit: int) -> Page[Any]:
+    next_cursor = str(listed[limit - 1].key) if len(listed) > limit else None
+    return Page(items=tuple(entry.shown for entry in listed[:limit]), next_cursor=next_cursor)
 
 
 def _read_cursor(cursor: str | None, first: int) -> int:
@@ -297,14 +303,20 @@ def _named(statuses: Iterable[RunStatus]) -> str:
     return ", ".join(f"'{one.value}'" for one in statuses)
 
 
-def _keys(filter: Filter) -> tuple[str, list[Any]] | None:
+class _Subquery(NamedTuple):
+    sql: str
+    values: list[Any]  # for its placeholders
+
+
+def _keys(filter: Filter) -> _Subquery | None:
     """Return a query, and its values, for the keys of the runs that may match a filter; None if no index has them."""
     if filter.labels:
-        return "SELECT run AS key FROM labels WHERE name = ? AND value = ?", [*next(iter(filter.labels.items()))]
+        name, value = next(iter(filter.labels.items()))
+        return _Subquery("SELECT run AS key FROM labels WHERE name = ? AND value = ?", [name, value])
     return _ended(filter) if filter.ended_after is not None and filter.children is False else None
 
 
-def _ended(filter: Filter) -> tuple[str, list[Any]]:
+def _ended(filter: Filter) -> _Subquery:
     """Return an indexed query, and its values, for the keys of the runs that ended in the period of a filter."""
     of_workflow, name = "IN (SELECT workflow FROM ended_runs)", list[Any]()
     if filter.workflow is not None:
@@ -314,7 +326,7 @@ def _ended(filter: Filter) -> tuple[str, list[Any]]:
         f"AND status IN ({_named(_statuses(filter) or sorted(FINAL_STATUSES))}) "
         "AND parent IS NULL AND ended_at >= ? AND ended_at < ?"
     )
-    return sql, [*name, *ended_bounds(filter)]
+    return _Subquery(sql, [*name, *ended_bounds(filter)])
 
 
 def ended_bounds(filter: Filter) -> tuple[int, int]:
@@ -380,7 +392,7 @@ class RequestPage:
             self._where.append(one_of("r.workflow || ''", filter.workflows))
             self._values += filter.workflows
         self._needs_no_slices = filter.open or filter.run_id is not None or not self._where
-        self._found: list[tuple[int, Request]] = []
+        self._found: list[_Listed] = []
         needs = [] if filter.person is None else [*needs_of(filter.person, now), ("quoted_inbox_names", ())]
         self.needs = needs if is_indexed(filter) or filter.run_id is not None else None
 
@@ -416,7 +428,7 @@ class RequestPage:
                     query, person, states, self._now, strict=self._filter.strict, workflow=workflow
                 )
             found = [row for row in found if may_answer(row.state, person, eligibility_by_workflow[row.workflow])]
-        self._found += [(row.state.key, wire_request(*row)) for row in found]
+        self._found += [_Listed(row.state.key, wire_request(*row)) for row in found]
         is_whole = len(rows) <= self._limit
         self._after = last if is_whole else rows[-1].state.key
         return len(self._found) > self._limit or (is_whole and last == ALL_ROWS)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, Callable
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.pools.parts import LiveParts
@@ -108,6 +108,13 @@ class RunFollower(ABC, Generic[T]):
                 timer.cancel()
 
 
+class _OpenStream(NamedTuple):
+    """The parts of one try of a step whose end the reader has not seen yet."""
+
+    last: Part  # the newest that was returned
+    sent: int  # how many the try had sent up to that, including those that the reader missed
+
+
 class PartsReader(RunFollower[Part]):
     """Reads parts from its own cursor. Nothing is retained for it, so a late reader misses the oldest parts."""
 
@@ -115,7 +122,7 @@ class PartsReader(RunFollower[Part]):
         super().__init__(run)
         self._last, self._fully = 0, fully
         self._ended_before: dict[str, int] | None = None
-        self._open: dict[str, tuple[Part, int]] = {}
+        self._open: dict[str, _OpenStream] = {}
 
     def read(self, reader: Reader) -> list[Part]:
         state = self.load(reader, ("parts_of_run", (self.key, self._last, _ROWS_AT_ONCE)))
@@ -150,9 +157,8 @@ class PartsReader(RunFollower[Part]):
             found.append(Part(number=at, step=step, key=key, attempt=attempt, data=value, missed=missed))
             missed = 0
         if values:
-            self._open[key] = found[-1], sent_before + len(values)
+            self._open[key] = _OpenStream(found[-1], sent_before + len(values))
         return found
 
     def _end(self, key: str) -> Part:
-        last, _ = self._open.pop(key)
-        return last.model_copy(update={"data": None, "missed": 0, "ended": True})
+        return self._open.pop(key).last.model_copy(update={"data": None, "missed": 0, "ended": True})

@@ -57,6 +57,14 @@ class _Retry(NamedTuple):
     next_at: int
 
 
+class _AttentionRequest(NamedTuple):
+    """An open request for attention. The oldest sorts first."""
+
+    opened_at: int
+    id: str
+    run: int  # the key of its run
+
+
 @dataclass(slots=True)
 class _Lane:
     """What has been found so far about one workflow in one queue."""
@@ -69,7 +77,7 @@ class _Lane:
     is_queue_unserved: bool = False
     is_chosen: bool = False
     retries: list[_Retry] = field(default_factory=list)
-    attention: list[tuple[int, str, int]] = field(default_factory=list)
+    attention: list[_AttentionRequest] = field(default_factory=list)
     ended: list[Ended] = field(default_factory=list)
 
 
@@ -189,7 +197,7 @@ class _QueueStatusReader:
                 self._lane(workflow, queue).retries.append(_Retry(failed_at, key, since, until + paused_us))
         for workflow, queue, opened_at, request_id, key in rows("open_attention"):
             if workflow is not None:
-                self._lane(workflow, queue).attention.append((opened_at, request_id, key))
+                self._lane(workflow, queue).attention.append(_AttentionRequest(opened_at, request_id, key))
 
     def _find_workers(self, group: _Group) -> None:
         run = self._load(group.key)
@@ -245,8 +253,8 @@ class _QueueStatusReader:
                     )
         return None
 
-    def _stopped(self, attention: list[tuple[int, str, int]]) -> Stopped:
-        (since, _, _), (_, newest, _) = min(attention), max(attention)
+    def _stopped(self, attention: list[_AttentionRequest]) -> Stopped:
+        since, newest = min(attention).opened_at, max(attention).id
         [request] = map(RequestState._make, self._reader.rows_for_display("request_by_id", (newest,)))
-        runs = len({key for _, _, key in attention})
+        runs = len({opened.run for opened in attention})
         return Stopped(runs=runs, since=to_datetime(since), run_id=newest.rpartition("-")[0], reason=request.prompt)
