@@ -8,6 +8,7 @@ from functools import partial
 
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.views.snapshots import snapshot_in
+from osprotocol._lifecycle.state import RunState
 from osprotocol._store.interface import Reader
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
@@ -20,17 +21,17 @@ async def wait_for_child_rollbacks(engine: EmbeddedEngine, run_id: str) -> None:
     children = await engine.readers.read(partial(_descendants_in_sagas, run_id))
     if children:
         _log.warning("run %s has ended; waiting until its child runs have rolled back", run_id)
-    for key, child_id in children:
-        if not await _wait_for_end(engine, key):
-            _log.warning("the rollback of a child run needs a person or another worker; see: osp show %s", child_id)
+    for child in children:
+        if not await _wait_for_end(engine, child.key):
+            _log.warning("the rollback of a child run needs a person or another worker; see: osp show %s", child.id)
 
 
-def _descendants_in_sagas(run_id: str, reader: Reader) -> list[tuple[int, str]]:
+def _descendants_in_sagas(run_id: str, reader: Reader) -> list[RunState]:
     run = reader.find(run_id)
     if run is None:  # it was deleted, so all its children had ended
         return []
     unfinished = [key for key, _, ended_at in reader.rows("family", (run.key,)) if ended_at is None]
-    return [(child.key, child.id) for child in map(reader.load, unfinished) if child and child.saga is not None]
+    return [child for child in map(reader.load, unfinished) if child and child.saga is not None]
 
 
 async def _wait_for_end(engine: EmbeddedEngine, key: int) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar, cast
+from typing import Generic, NamedTuple, TypeVar, cast
 
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import new_code
@@ -30,9 +30,14 @@ from osprotocol.engine import Acting, Message, Update, acting
 from osprotocol.errors import CallError, RunNotFoundError
 
 T = TypeVar("T")
-_Sent = tuple[T, list[int]]
-"""The result of sending, and the runs that may need newer code to read the message."""
 _SENT_PER_CLEANUP = 50
+
+
+class _Sent(NamedTuple, Generic[T]):
+    """What the sending of a message has done in its transaction."""
+
+    result: T  # for the sender
+    to_wake: list[int]  # the keys of the runs that may need newer code to read the message
 
 
 class _Waiter:
@@ -80,9 +85,9 @@ class Messenger:
         def send(transaction: Transaction, sent: Message, by: str, who: Acting | None) -> _Sent[int]:
             if key is None:
                 others = transaction.keys("runs_of_key", encode(sent.key), topic_of(sent.name, sent.key))
-                return messages.send(transaction, sent, by, who), others
+                return _Sent(messages.send(transaction, sent, by, who), others)
             count = messages.send_to(transaction, key, sent, by, who)
-            return count, [] if count else [key]
+            return _Sent(count, [] if count else [key])
 
         return await self._commit(message, send)
 
@@ -140,7 +145,7 @@ class Messenger:
                 raise RunNotFoundError(run_id)
             waiter.seen, waiter.answer = state.event, None
             waiter.number, is_new = messages.send_call(transaction, state, message, by, who)
-            return (state, is_new), [key] if state.owner is None else []
+            return _Sent((state, is_new), [key] if state.owner is None else [])
 
         failovers = self.store.counters.failovers
         (state, must_wait), was_read = await self._commit(call, send), False
@@ -174,15 +179,16 @@ class Messenger:
 
 def _after_sending(transaction: Transaction, sent: list[_Sent[T]]) -> list[tuple[T, bool]]:
     """Wake runs for new code, and delete old messages. Returns each result, with whether its sender must `renew`."""
-    new_code.wake(transaction, dict.fromkeys(key for _, keys in sent for key in keys))
+    new_code.wake(transaction, dict.fromkeys(key for message in sent for key in message.to_wake))
     outcomes = [message_scope.forget_old(transaction) for _ in sent[::_SENT_PER_CLEANUP]]
-    return [(result, number == 0 and "stale" in outcomes) for number, (result, _) in enumerate(sent)]
+    return [(message.result, number == 0 and "stale" in outcomes) for number, message in enumerate(sent)]
 
 
 def _read(run: RunState, call: Message, number: int, reader: Reader) -> str | RunState | None:
     """Return the answer to a call, or the run if the call is open; None if the call is gone."""
     reader.require_durable()
-    if (answer := messages.find_call(reader, run, call)[1]) is not None:
+    _, answer = messages.find_call(reader, run, call)
+    if answer is not None:
         return answer
     state = reader.load(run.key)
     # On the event loop, these reads are not one snapshot, and the run's last commit may lie between them.

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._engine.runs import retention
 from osprotocol._engine.views.lists import count_and_ids, last_prunable_key, prunable_keys
@@ -32,6 +32,11 @@ _MESSAGES: dict[KeptReason, str] = {
     "webhook": "a webhook has yet to read the events",
     "started": "started by a matching run; use 'osp delete', once ended",
 }
+
+
+class _StartedRun(NamedTuple):
+    key: int
+    ended_at: int | None
 
 
 class Prune:
@@ -73,10 +78,10 @@ class Prune:
         """Note all runs that some runs and their children have started, and so on. Return the old ones."""
         old, before = list[int](), from_datetime(self._before)
         while keys:
-            found = [row for row in _started_by(reader, keys) if row[0] not in self._reason_by_key]
-            keys = [key for key, _ in found]
+            started = [run for run in _started_by(reader, keys) if run.key not in self._reason_by_key]
+            keys = [run.key for run in started]
             self._reason_by_key.update((key, "started") for key in keys)
-            old += [key for key, ended_at in found if ended_at is not None and ended_at < before]
+            old += [run.key for run in started if run.ended_at is not None and run.ended_at < before]
         return old
 
     def remaining(self, reader: Reader) -> tuple[Remaining, ...]:
@@ -102,7 +107,7 @@ class Prune:
         )
 
 
-def _started_by(reader: Reader, keys: Sequence[int]) -> list[tuple[int, int | None]]:
+def _started_by(reader: Reader, keys: Sequence[int]) -> list[_StartedRun]:
     """Return the key and end of each run that some runs or their children have started, with its retries and forks."""
     family = _rows_for_each(reader, "family", keys)
     seeds = _rows_for_each(reader, "seeds_started_in", [run_id for _, run_id, _ in family])
@@ -110,7 +115,7 @@ def _started_by(reader: Reader, keys: Sequence[int]) -> list[tuple[int, int | No
     records = [decode_or(one, dict, {}) for (one,) in _rows_for_each(reader, "starts_by", [key for key, *_ in family])]
     seeds += _rows_for_each(reader, "seed_of_run", [one.get("runId", "") for one in records if "existed" not in one])
     runs = _rows_for_each(reader, "runs_from_or_of_seed", sorted({seed for (seed,) in seeds}))
-    return [(key, ended_at) for key, _, ended_at, parent in runs if parent is None]
+    return [_StartedRun(key, ended_at) for key, _, ended_at, parent in runs if parent is None]
 
 
 def _rows_for_each(reader: Reader, query: str, arguments: Sequence[object]) -> list[tuple[Any, ...]]:

@@ -60,7 +60,7 @@ def worker(status: str, code: str, runs: int | None) -> tuple[str, dict[str, Any
 )
 def test_the_newest_living_code_decides(workers: list[Any], expected: str) -> None:
     """Code is as old as the first worker that had it."""
-    assert deployed_limits._newest(workers, NAME) == expected
+    assert deployed_limits._newest([*map(deployed_limits._WorkerLimits._make, workers)], NAME) == expected
 
 
 async def test_starts_by_old_code_follow_the_deployed_limit() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from osprotocol._engine.runs import chapters
 from osprotocol._lifecycle import commands as c
@@ -101,7 +102,19 @@ def _warn_of_doubts(transaction: Transaction, key: int, source: RunState, kept: 
         transaction.log(LogRow(key, transaction.now, "warning", text, 1))
 
 
-def _layers(records: Iterable[Recorded]) -> list[tuple[str | None, dict[str, Recorded]]]:
+class _Layer(NamedTuple):
+    """Records that one command can copy: they have one code version, and each has another position."""
+
+    code: str | None
+    record_by_position: dict[str, Recorded]
+
+
+class _NumberedEntry(NamedTuple):
+    number: int  # of the event that it copies
+    entry: c.Entry
+
+
+def _layers(records: Iterable[Recorded]) -> list[_Layer]:
     """Group records into layers, each with one code version and at most one record per position."""
     layers: dict[tuple[str | None, int], dict[str, Recorded]] = {}
     depths = Counter[tuple[str | None, str]]()
@@ -109,24 +122,28 @@ def _layers(records: Iterable[Recorded]) -> list[tuple[str | None, dict[str, Rec
         depths[record.code, record.position] += 1
         depth = depths[record.code, record.position]
         layers.setdefault((record.code, depth), {})[record.position] = record
-    return [(code, layer) for (code, _), layer in layers.items()]
+    return [_Layer(code, layer) for (code, _), layer in layers.items()]
 
 
 def _entries(records: Iterable[Recorded]) -> tuple[c.Entry, ...]:
     """Return the journal entries of operations, in their original order."""
-    found = [numbered for record in records for numbered in _entries_of(record)]
-    return tuple(entry for _, entry in sorted(found, key=lambda numbered: numbered[0]))
+    entries = [numbered for record in records for numbered in _entries_of(record)]
+    return tuple(numbered.entry for numbered in sorted(entries, key=lambda numbered: numbered.number))
 
 
-def _entries_of(record: Recorded) -> Iterator[tuple[int, c.Entry]]:
+def _entries_of(record: Recorded) -> Iterator[_NumberedEntry]:
     if (begun := record.begun) is not None:
         started = c.Entry("step.started", record.position, record.name, record.stored_digest, value=begun.value)
         if record.kind != "step":
-            yield begun.number, started._replace(type=begun.type, name=begun.name, started_at=begun.started_at)
+            yield _NumberedEntry(
+                begun.number, started._replace(type=begun.type, name=begun.name, started_at=begun.started_at)
+            )
         elif record.run_id is not None:
-            yield begun.number, started
+            yield _NumberedEntry(begun.number, started)
         elif record.completed is None:
-            yield begun.number, started._replace(value=None if record.key is None else encode({KEY: record.key}))
+            yield _NumberedEntry(
+                begun.number, started._replace(value=None if record.key is None else encode({KEY: record.key}))
+            )
     if record.completed is not None:
         last = record.completed
         # With a start time: a record without one means that an outcome was reused.
@@ -134,6 +151,6 @@ def _entries_of(record: Recorded) -> Iterator[tuple[int, c.Entry]]:
         outcome = c.Entry(
             last.type, last.position, last.name, record.stored_digest, started_at, last.value, last.at, last.title
         )
-        yield last.number, outcome
+        yield _NumberedEntry(last.number, outcome)
         for name, digest in record.accepted:
-            yield last.number, c.Entry(ACCEPTED, last.position, name, digest)
+            yield _NumberedEntry(last.number, c.Entry(ACCEPTED, last.position, name, digest))

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from osprotocol._engine.runs import admission
 from osprotocol._engine.runs.paused_runs import paused_runs
-from osprotocol._engine.runs.step_writes import StepWrites, StoredWait
+from osprotocol._engine.runs.step_writes import QueueOrder, StepWrites, StoredWait
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import hold_on
@@ -101,7 +101,7 @@ class StepQueue:
         self._quota = Quota() if stored is None else Quota(stored.runs, stored.starts, stored.per_ms)
         self._paused_until = 0 if stored is None else stored.paused_until or 0
         # Rounds are numbered from the present instant, so a new queue begins behind the remains of earlier ones.
-        self._front = (now, 0) if stored is None else (stored.turn, stored.queued_at)
+        self._front = QueueOrder(now, 0) if stored is None else QueueOrder(stored.turn, stored.queued_at)
         self._has_waiting = stored is not None and bool(self._heads(1))
         self._start_periods_us: list[int] = []
         self._probes = 0
@@ -133,10 +133,10 @@ class StepQueue:
     def _enqueue(self, run: RunState, call: LimitedCall, wait: StoredWait | None) -> None:
         transaction, tenant = self._transaction, tenant_of(run)
         had_reservation = (run.key, call.position) in self._until_by_woken
-        last_turn = self._writes.last_turn(tenant, self._line, self._front[0])
+        last_turn = self._writes.last_turn(tenant, self._line, self._front.turn)
         # Of the many late tries of a resumed tenant, only one goes before the other tenants.
         keeps_turn = had_reservation or (wait is not None and last_turn is None)
-        order = self._front if keeps_turn else ((last_turn or self._front[0]) + 1, transaction.now)
+        order = self._front if keeps_turn else QueueOrder((last_turn or self._front.turn) + 1, transaction.now)
 
         is_paused = self._paused_until > transaction.now
         others = len(self._until_by_woken) - had_reservation
@@ -230,7 +230,7 @@ class StepQueue:
             heads = self._heads(wanted)
             self._transaction.preload(head.run for head in heads[: wanted - 1])
             for head in heads:
-                self._front = head.turn, head.queued_at
+                self._front = QueueOrder(head.turn, head.queued_at)
                 self._due_at = self._opens_at(list(self._until_by_woken.values()))
                 has_room = self._due_at == self._transaction.now
                 if not (left and (has_room or self._probes)):
@@ -240,7 +240,7 @@ class StepQueue:
                     self._probes = max(0, self._probes - 1)
             self._has_waiting = len(heads) == wanted
         self._due_at = None
-        self._front = max(self._front, (self._transaction.now, 0))  # past those that have left from the back
+        self._front = max(self._front, QueueOrder(self._transaction.now, 0))  # past those that have left from the back
 
     def _estimate_room(self) -> int:
         runs, starts, _ = self._quota

@@ -20,6 +20,13 @@ class StoredWait(NamedTuple):
     reserved_until: int | None
 
 
+class QueueOrder(NamedTuple):
+    """Where a try stands in the queue of its step. The lowest goes first."""
+
+    turn: int  # the number of its round; tenants take turns
+    queued_at: int  # its rank within the round
+
+
 class StepWrites:
     """Answers the lookups of single rows as if the writes were made. Call `flush` before any other query."""
 
@@ -51,12 +58,12 @@ class StepWrites:
         stored: int | None = scalar(self._transaction.rows("last_turn_of_tenant", tenant, line, front_turn))
         return max(filter(None, (stored, self._last_turn_by_tenant.get((tenant, line)))), default=None)
 
-    def put_wait(self, run: int, call: LimitedCall, tenant: str, since: int, order: tuple[int, int]) -> None:
-        """Put a step into its queue. `order` is its round, and its rank in that."""
+    def put_wait(self, run: int, call: LimitedCall, tenant: str, since: int, order: QueueOrder) -> None:
+        """Put a step into its queue."""
         self.execute("put_step_wait", run, call.position, call.step, call.line, tenant, since, *order)
         self._wait_by_step[run, call.position] = StoredWait(call.line, since, None)
-        turn, _ = order
-        self._last_turn_by_tenant[tenant, call.line] = max(turn, self._last_turn_by_tenant.get((tenant, call.line), 0))
+        last_turn = self._last_turn_by_tenant.get((tenant, call.line), 0)
+        self._last_turn_by_tenant[tenant, call.line] = max(order.turn, last_turn)
 
     def delete_wait(self, run: int, position: str) -> None:
         """Delete the row of a step."""

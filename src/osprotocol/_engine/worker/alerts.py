@@ -39,6 +39,13 @@ class _Unserved(NamedTuple):
     queue: str | None
 
 
+class _RestrictedRequest(NamedTuple):
+    """An open request that only some people may answer."""
+
+    run: RunState
+    request: RequestState
+
+
 class AlertReporter:
     """Emits alerts for the commits of this process, and for runs that wait for a worker in vain.
 
@@ -58,13 +65,13 @@ class AlertReporter:
 
     def on_changes(self, changes: dict[int, Change], errors_by_run: Mapping[int, BaseException]) -> None:
         """Report the changes that this process committed. Other processes report their own."""
-        requests: list[tuple[RunState, RequestState]] = []
+        requests: list[_RestrictedRequest] = []
         for state, events in changes.values():
             try:
                 if state.ready_at is not None and not self.watches_queues:
                     self.watches_queues = self._is_in_other_queue(state)
                 if state.open_requests:
-                    requests += [(state, request) for request in _newly_restricted(state, events)]
+                    requests += [_RestrictedRequest(state, request) for request in _newly_restricted(state, events)]
                 if state.error is not None:
                     self._report_end(state, events, errors_by_run.get(state.key))
                 if state.retrying is not None:
@@ -114,7 +121,7 @@ class AlertReporter:
             if request.kind == "attention" and request.is_open:
                 self._notices.needs_attention(state.id, request.id, request.prompt, state.workflow)
 
-    def _check_people(self, requests: list[tuple[RunState, RequestState]]) -> None:
+    def _check_people(self, requests: list[_RestrictedRequest]) -> None:
         now = self._worker.clock.now()
 
         def check(reader: Reader) -> list[list[Problem]]:

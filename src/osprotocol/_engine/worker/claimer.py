@@ -127,14 +127,16 @@ class Claimer:
         self.on_evicted: Callable[[], None] = lambda: None
         self.pauses = Pauses()
         self.on_pauses_changed: Callable[[], None] = lambda: None
-        self._workers_in_transaction: tuple[Transaction, list[tuple[Any, ...]]] | None = None
+        self._worker_rows: list[tuple[Any, ...]] = []  # of ``living_workers``, read once in a transaction
+        self._worker_rows_read_in: Transaction | None = None
         self.backlog = False
         self.other_codes: set[tuple[str, str]] = set()
         self._is_searching = False
         self._suspects = CrashSuspects(host.loop, self.on_ready)
         self._share = FairShare(host.loop, self._search_again)
         self.capacity = Capacity(host, self._on_room, self._is_in_the_way)
-        self._room: tuple[Transaction | None, Room] = None, {}
+        self._room: Room = {}  # what is left after the bookings of one transaction
+        self._room_booked_in: Transaction | None = None
         self._without_room: Collection[SharedRoom] = ()
         self._portion = self._most_at_once
         self._lanes = WorkflowCache(lambda workflows: Lanes.of_queues(workflows, host.queues))
@@ -405,13 +407,14 @@ class Claimer:
         self, transaction: Transaction, workflow: str, expires_at: int | None = None, *, books: bool = True
     ) -> bool:
         """Return whether a run has a thread or process, beside those that the transaction has booked."""
-        if self._room[0] is not transaction:
-            self._room = transaction, {}
+        if self._room_booked_in is not transaction:
+            self._room = {}
+            self._room_booked_in = transaction
         if expires_at and self.capacity.expect_slow_tasks():  # it could expire here while another worker has room
-            self._room = transaction, {}
+            self._room = {}
             for state, _ in transaction.claimed:
-                self.capacity.fits(state.workflow, self._room[1], books=True)
-        return self.capacity.fits(workflow, self._room[1], books=books)
+                self.capacity.fits(state.workflow, self._room, books=True)
+        return self.capacity.fits(workflow, self._room, books=books)
 
     def _cost_of(self, run: RunState) -> int:
         """Return a run's cost in credit. A warm run is free, so it is never left to a worker that must replay it."""
@@ -587,11 +590,10 @@ class Claimer:
 
     def _has_matching_worker(self, transaction: Transaction, run: RunState) -> bool:
         """Return whether another worker has the version that a run started with, and has not given up on the run."""
-        if self._workers_in_transaction is None or self._workers_in_transaction[0] is not transaction:
-            self._workers_in_transaction = transaction, transaction.rows("living_workers")
-        found = definitions_elsewhere(
-            self._workers_in_transaction[1], self._host.key, run, transaction.state_if_any, transaction.now
-        )
+        if self._worker_rows_read_in is not transaction:
+            self._worker_rows = transaction.rows("living_workers")
+            self._worker_rows_read_in = transaction
+        found = definitions_elsewhere(self._worker_rows, self._host.key, run, transaction.state_if_any, transaction.now)
         if not any(one.version == run.version for one in found):
             return False
         return run.version not in read_journal(transaction.journal(run.key)).mismatched_codes

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._engine.runs import admission, overflow
 from osprotocol._engine.runs.admission import SETTING, Deployed
@@ -25,6 +25,14 @@ from osprotocol.protocol.limit import Limit
 from osprotocol.workflow import Workflow, known_workflows
 
 _AT_ONCE = 250
+
+
+class _WorkerLimits(NamedTuple):
+    """A decoded row of the query ``limits_of_workers``."""
+
+    status: str
+    code_by_workflow: dict[str, Any]
+    limit_by_workflow: dict[str, Any]
 
 
 def declared(workflow: Workflow[..., Any]) -> Deployed:
@@ -93,7 +101,7 @@ def _publish(transaction: Transaction, worker: int, workflows: Mapping[str, Work
         if name in workflows and settings.get(name) != _setting(declared(workflows[name]), is_applied=True)
     ]
     workers = [
-        (status, decode_or(code, dict, {}), decode_or(limits, dict, {}))
+        _WorkerLimits(status, decode_or(code, dict, {}), decode_or(limits, dict, {}))
         for status, code, limits in (transaction.rows("limits_of_workers") if changed else ())
     ]
     newest = [name for name in changed if _newest(workers, name) == encode(own.get(name))]
@@ -107,13 +115,13 @@ def _setting(limit: Deployed, *, is_applied: bool) -> str:
     return encode({"source": limit.source, "quota": list(limit.quota), "applied": is_applied})
 
 
-def _newest(workers: list[tuple[str, dict[str, Any], dict[str, Any]]], workflow: str) -> str | None:
+def _newest(workers: list[_WorkerLimits], workflow: str) -> str | None:
     """Return the JSON of the limit in a workflow's newest living code. `workers` are in the order of joining."""
     is_alive: dict[tuple[str, str], bool] = {}
-    for status, code, limits in workers:
-        if workflow in code:
-            version = encode(code[workflow]), encode(limits.get(workflow))
-            is_alive[version] = is_alive.get(version, False) or status == "alive"
+    for worker in workers:
+        if workflow in worker.code_by_workflow:
+            version = encode(worker.code_by_workflow[workflow]), encode(worker.limit_by_workflow.get(workflow))
+            is_alive[version] = is_alive.get(version, False) or worker.status == "alive"
     return next((limit for (_, limit), alive in reversed(is_alive.items()) if alive), None)
 
 

@@ -11,7 +11,7 @@ import sys
 import threading
 from collections.abc import Callable
 from contextvars import ContextVar
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._foundation.packages import package_of
 from osprotocol._lifecycle.state import RunState
@@ -24,9 +24,15 @@ from osprotocol.workflow import running
 
 run_of_callback: ContextVar[RunState | None] = ContextVar("osprotocol_run_of_callback", default=None)
 _level_by_worker: dict[Host, int] = {}
-_wrapped: dict[str, tuple[object, object]] = {}
-"""The original and the wrapper of methods of `Logger`."""
+_wrapped: dict[str, _WrappedMethod] = {}  # by name
 _lock = threading.Lock()
+
+
+class _WrappedMethod(NamedTuple):
+    """A method of `logging.Logger` that this module has replaced."""
+
+    original: object
+    wrapper: object
 
 
 def run_of(record: logging.LogRecord) -> str | None:
@@ -96,10 +102,10 @@ def _store(record: logging.LogRecord) -> None:
 def _wrap_while_needed(name: str, wrap: Callable[..., object], *args: object) -> None:
     method = getattr(logging.Logger, name)
     if _level_by_worker and name not in _wrapped:
-        _wrapped[name] = method, wrap(method, *args)
-        setattr(logging.Logger, name, _wrapped[name][1])
-    elif not _level_by_worker and method is _wrapped[name][1]:  # else a library has wrapped ours, which must stay
-        setattr(logging.Logger, name, _wrapped.pop(name)[0])
+        _wrapped[name] = _WrappedMethod(method, wrap(method, *args))
+        setattr(logging.Logger, name, _wrapped[name].wrapper)
+    elif not _level_by_worker and method is _wrapped[name].wrapper:  # else a library has wrapped ours, which must stay
+        setattr(logging.Logger, name, _wrapped.pop(name).original)
 
 
 def install(worker: Host, level: int) -> Callable[[], None]:

@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import Clock
 from osprotocol._runtime.core.claim import Claim, StepRef
+from osprotocol._store.reader import Reader
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.rows import LogRow
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
@@ -23,6 +24,16 @@ _LINES_PER_COMMIT = 2_000
 _RUNS_COUNTED = 10_000
 
 
+class _LogSize(NamedTuple):
+    """How much of its limits the log of a run has used."""
+
+    lines: int = 0
+    size: int = 0  # of their messages and fields, as counted against LOG_BYTES_PER_RUN
+
+
+_EMPTY = _LogSize()
+
+
 class RunLogs:
     """Stores lines in periodic batches, so that a flood of lines never delays a step."""
 
@@ -32,7 +43,7 @@ class RunLogs:
         self._clock = clock
         self._on_stored = on_stored
         self._waiting: list[LogRow] = []
-        self._written: dict[int, tuple[int, int]] = {}
+        self._written: dict[int, _LogSize] = {}
         self._warned: dict[tuple[str, str], None] = {}
         self._scheduled = False
 
@@ -58,7 +69,7 @@ class RunLogs:
         run, run_id, attempt = claim.key, claim.id, claim.state.attempt
         if run not in self._written:
             self._count(run)
-        lines, size = self._written.get(run, (0, 0))
+        lines, size = self._written.get(run, _EMPTY)
         if lines > limits.LOG_LINES_PER_RUN and not always:
             return
         full = None
@@ -72,7 +83,7 @@ class RunLogs:
         data = message.encode("utf-8", "replace")[: limits.LOG_LINE_BYTES]
         text, more = data.decode("utf-8", "ignore").replace("\x00", "␀"), _fields_text(fields)
         if run in self._written and not always:
-            self._written[run] = lines + 1, size + len(data) + len(more or "")
+            self._written[run] = _LogSize(lines + 1, size + len(data) + len(more or ""))
         name, position = step or (None, None)
         self._waiting.append(LogRow(run, self._clock.now(), level, text, attempt, name, more, position))
         if not self._scheduled:
@@ -91,7 +102,7 @@ class RunLogs:
 
     def is_half_full(self, run: int) -> bool:
         """Return whether a run's log, as counted in this process, is over half of its limit."""
-        lines, size = self._written.get(run, (0, 0))
+        lines, size = self._written.get(run, _EMPTY)
         return lines > limits.LOG_LINES_PER_RUN // 2 or size > limits.LOG_BYTES_PER_RUN // 2
 
     def recount(self, run: int) -> None:
@@ -101,17 +112,21 @@ class RunLogs:
     def _count(self, run: int) -> None:
         """Add a run's stored lines and bytes to those counted here. If the read fails, the next line retries it."""
 
-        def add_stored(stored: tuple[int, int] | None, error: BaseException | None) -> None:
+        def read_stored(reader: Reader) -> _LogSize:
+            [(lines, size)] = reader.rows("count_logs", (run,))
+            return _LogSize(lines, size)
+
+        def add_stored(stored: _LogSize | None, error: BaseException | None) -> None:
             if stored is None:
                 self._written.pop(run, None)
             elif run in self._written:
-                (lines, size), (stored_lines, stored_size) = self._written[run], stored
-                self._written[run] = lines + stored_lines, size + stored_size
+                counted = self._written[run]
+                self._written[run] = _LogSize(counted.lines + stored.lines, counted.size + stored.size)
 
-        self._written[run] = 0, 0
+        self._written[run] = _EMPTY
         if len(self._written) > _RUNS_COUNTED:
             self._written.pop(next(iter(self._written)))
-        self._readers.read_later(lambda reader: reader.rows("count_logs", (run,))[0], add_stored, needs=())
+        self._readers.read_later(read_stored, add_stored, needs=())
 
     def flush(self) -> None:
         """Queue the buffered lines for the writer."""

@@ -9,6 +9,7 @@ import threading
 from contextlib import suppress
 from math import inf
 from pathlib import Path
+from typing import NamedTuple
 
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import US_PER_S, stand_still
@@ -17,8 +18,15 @@ _MARK = "_OSP_WORKER_PID"
 """An environment variable by which a program is known as ours after its parent has ended."""
 _SPAWNING = frozenset({"subprocess.Popen", "os.system", "os.fork", "os.forkpty", "os.posix_spawn"})
 _POLLS, _POLL_S = 50, 0.005
+_STATE, _PARENT, _SESSION, _START_TIME = 0, 1, 3, 19
+"""Positions in ``/proc/<pid>/stat``, counted after the name of the program."""
 _TOLERANCE_S = 0.02
 """Linux rounds the start of a process down to a hundredth of a second."""
+
+
+class _Process(NamedTuple):
+    parent: int  # its process id
+    started_s: float  # the system's uptime at its start, which tells it from an earlier process with the same id
 
 
 class StepPrograms:
@@ -30,7 +38,7 @@ class StepPrograms:
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
         self._since_s = inf
-        self._known: set[tuple[int, float]] = set()
+        self._known: set[tuple[int, float]] = set()  # the id and `started_s` of each program found so far
         self._earlier = _session_members()  # such as those of lifespans
         os.environ[_MARK] = str(os.getpid())
 
@@ -52,8 +60,9 @@ class StepPrograms:
             since_s = threads.busy_since.get(thread, inf) / US_PER_S + offset_s
             with suppress(OSError):
                 for pid in map(int, Path(f"/proc/self/task/{thread}/children").read_bytes().split()):
-                    if pid in members and members[pid][1] < since_s and (pid, members[pid][1]) not in self._known:
-                        self._earlier[pid] = members[pid]
+                    child = members.get(pid)
+                    if child is not None and child.started_s < since_s and (pid, child.started_s) not in self._known:
+                        self._earlier[pid] = child
 
     def kill(self) -> None:
         """Kill the programs, and wait until they are dead. From any thread; the process must end right after."""
@@ -75,29 +84,29 @@ class StepPrograms:
         me, members = os.getpid(), _session_members()
         ancestors = [os.getppid()]
         while ancestors[-1] in members:
-            ancestors.append(members[ancestors[-1]][0])
+            ancestors.append(members[ancestors[-1]].parent)
         found = [
             pid
             for pid, (parent, began_s) in members.items()
-            if began_s >= self._since_s and self._earlier.get(pid, (0, 0))[1] != began_s
+            if began_s >= self._since_s and self._earlier.get(pid, _Process(0, 0)).started_s != began_s
             if parent == me
             or ((parent in ancestors or parent not in members) and ((pid, began_s) in self._known or _is_marked(pid)))
         ]
         for above in found:
-            found += [pid for pid, (parent, _) in members.items() if parent == above]
-        self._known.update((pid, members[pid][1]) for pid in found)
+            found += [pid for pid, process in members.items() if process.parent == above]
+        self._known.update((pid, members[pid].started_s) for pid in found)
         return found
 
 
-def _session_members() -> dict[int, tuple[int, float]]:
-    """Return the living processes of our session, each with its parent and the uptime at which it began."""
+def _session_members() -> dict[int, _Process]:
+    """Return the living processes of our session, by their ids."""
     members, session = {}, os.getsid(0)
     is_ours = os.path.realpath("/proc/self") == f"/proc/{os.getpid()}"  # not missing, nor another namespace's
     for pid in filter(str.isdigit, os.listdir("/proc") if is_ours else ()):
         with suppress(OSError, IndexError):  # it has just ended
             fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
-            if fields[0] not in (b"Z", b"X") and int(fields[3]) == session:
-                members[int(pid)] = int(fields[1]), int(fields[19]) / os.sysconf("SC_CLK_TCK")
+            if fields[_STATE] not in (b"Z", b"X") and int(fields[_SESSION]) == session:
+                members[int(pid)] = _Process(int(fields[_PARENT]), int(fields[_START_TIME]) / os.sysconf("SC_CLK_TCK"))
     return members
 
 

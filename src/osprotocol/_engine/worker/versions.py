@@ -7,7 +7,7 @@ once: before a person is asked, and whenever a worker joins with code that has n
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._definition.callables import origin_of
 from osprotocol._engine.runs import new_code
@@ -71,11 +71,18 @@ def publish_secrets(worker: Worker) -> None:
         worker.writer.put_quietly(lambda transaction: transaction.change_many("put_setting", rows))
 
 
+class _UntriedRun(NamedTuple):
+    """A stopped run, with the code of this worker that has not been tried on it."""
+
+    key: int
+    code: str
+
+
 def reconsider(worker: Worker) -> None:
     """Resume, in batches, the stopped runs that no code has fitted and that the code here has not tried."""
     known, selected, queues = own_definitions(worker), worker.claimer.selected, worker.queues
 
-    def resume(transaction: Transaction, untried: tuple[int, str]) -> bool:
+    def resume(transaction: Transaction, untried: _UntriedRun) -> bool:
         key, code = untried
         with transaction.isolated(f"cannot continue the stopped run in row {key}"):
             if selected is None or is_selected(transaction.state(key), selected, transaction.state_if_any):
@@ -92,7 +99,7 @@ def reconsider(worker: Worker) -> None:
                 detail = decode(payload)
                 code = known[workflow].input_code if detail.get("key") == INPUT else known[workflow].code
                 if code not in (tried_codes(detail) or (code,)):
-                    untried.append((key, code))
+                    untried.append(_UntriedRun(key, code))
         for first in range(0, len(untried), _AT_ONCE):
             if any(transaction.for_each(resume, untried[first : first + _AT_ONCE])):
                 return first + _AT_ONCE < len(untried)

@@ -65,12 +65,13 @@ class Watchdog:
         attempt = next((one for one in attempts if branch in one.scheduler.branches.values()), None)
         if attempt is None:
             return
-        what = f"step {step[0]!r}" if step else f"code of workflow {attempt.claim.workflow.name!r}"
+        step_name, _ = step or (None, None)
+        what = f"step {step_name!r}" if step else f"code of workflow {attempt.claim.workflow.name!r}"
         message = (
             f"{what} has blocked the event loop for over {limit_s:g} s at {self._where()}; "
             f"move the blocking code to a plain 'def' step, which runs in a thread"
         )
-        about = {"run_id": attempt.claim.id, "workflow": attempt.claim.workflow.name, "step": step and step[0]}
+        about = {"run_id": attempt.claim.id, "workflow": attempt.claim.workflow.name, "step": step_name}
         _log.warning("run %s: %s", attempt.claim.id, message, extra=about)
         attempt.claim.log("warning", message, step)
 
