@@ -66,7 +66,7 @@ def update_active_clock(state: RunState, before: RunState | None, status: RunSta
 
 
 def stop_active_clock(state: RunState, at: int, before: RunState | None = None) -> None:
-    """Stop the clock as of that instant, if it is running. `before` is the state in which it ran, if that differs."""
+    """Stop the clock as of `at`, if it is running. `before` is the state in which it ran, if that differs."""
     if state.active_since is None:
         return
     ran_in = before or state

@@ -198,7 +198,7 @@ def cut_off_cleanup(transition: Transition) -> None:
 
 
 def cut_off_problem(policy: Policy) -> UnfinishedCleanup | None:
-    """Return what such a run reports."""
+    """Return the error of a cleanup that ran out of time; None if a limit of 0 skips the cleanup on purpose."""
     limit_ms = policy.graceful_timeout_ms
     problem = f"it was cut off after {limit_ms / 1_000:g} s; allow more time with Cancel(graceful_timeout_ms=...)"
     is_forced = limit_ms == 0
@@ -303,7 +303,7 @@ def cleanup_problem(state: RunState) -> str | None:
 
 
 def record_successor(transition: Transition, command: Continue) -> None:
-    """Record a retry or fork as the run's successor. Of two concurrent retries, the second fails naming the first."""
+    """Record a retry or fork as the run's successor. Of two concurrent retries, the second is rejected."""
     state = transition.state
     if state.format > NEWEST_FORMAT:
         raise transition.rejection(command.kind, "it has records of a newer osprotocol; use that release")

@@ -1,4 +1,8 @@
-"""Cron fields as people and other schedulers write them, in the spelling that every release reads."""
+"""Rewrites cron fields from the spellings of other schedulers into the plain form that is stored.
+
+Workers of earlier releases must be able to read a stored rule, so `?` and ranges that wrap around are rewritten before
+a schedule is saved. `oversized_step` explains a common mistake. `ticks.py` evaluates the rules.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +11,14 @@ from typing import Final, NamedTuple
 
 
 class _Field(NamedTuple):
+    """One of the five fields of a cron rule.
+
+    Attributes:
+        unit: the suffix for an interval in this unit, as in ``every 90m``; empty if there is none.
+        once: the period in which the field goes through all its values, for messages.
+        names: the words that may stand for the values, in the same order.
+    """
+
     name: str
     values: range
     unit: str
@@ -25,7 +37,10 @@ _FIELDS: Final = (
 
 
 def plain_fields(text: str) -> str:
-    """Rewrite ``?`` as ``*``, and a range that wraps around, such as ``SAT-SUN`` or ``22-2``, as a list."""
+    """Return a rule with ``?`` as ``*``, and each range that wraps around, such as ``SAT-SUN``, as a list.
+
+    A text that does not have five fields is returned unchanged.
+    """
     parts = text.split()
     if len(parts) != len(_FIELDS):
         return text
@@ -36,18 +51,21 @@ def plain_fields(text: str) -> str:
 
 
 def _unwrapped(term: str, field: _Field) -> str:
-    found = re.fullmatch(r"(\w{1,3})-(\w{1,3})(?:/([1-9][0-9]?))?", term.upper())
-    if found is None or (field.name == "day" and found[3]):  # after the end of a month, a step has no one meaning
+    """Return a range that wraps around as a list, such as ``22,23,0,1`` for the hours ``22-1``; others unchanged."""
+    range_match = re.fullmatch(r"(\w{1,3})-(\w{1,3})(?:/([1-9][0-9]?))?", term.upper())
+    # Months differ in length, so a range of days that wraps around and has a step is ambiguous.
+    if range_match is None or (field.name == "day" and range_match[3]):
         return term
-    first, last = _value(found[1], field), _value(found[2], field)
+    first, last = _value(range_match[1], field), _value(range_match[2], field)
     if first is None or last is None or first <= last:
         return term
-    values = [*range(first, field.values.stop), *range(field.values.start, last + 1)][:: int(found[3] or 1)]
-    has_names = found[1] in field.names
+    values = [*range(first, field.values.stop), *range(field.values.start, last + 1)][:: int(range_match[3] or 1)]
+    has_names = range_match[1] in field.names
     return ",".join(field.names[value - field.values.start] if has_names else str(value) for value in values)
 
 
 def _value(word: str, field: _Field) -> int | None:
+    """Return the number that a name or digits stand for in a field; None if invalid. Sunday may also be 7."""
     if word in field.names:
         return field.values[field.names.index(word)]
     number = int(word) if word.isascii() and word.isdigit() else None
@@ -55,7 +73,7 @@ def _value(word: str, field: _Field) -> int | None:
 
 
 def oversized_step(text: str) -> str | None:
-    """Say what a rule really does if a step is longer than its field, as in ``*/90 * * * *``; else return None."""
+    """Return what a rule really does if a step is longer than its field, as in ``*/90 * * * *``; otherwise None."""
     for part, field in zip(text.split(), _FIELDS, strict=False):
         for step in re.findall(r"/([0-9]{1,9})", part):
             if int(step) > len(field.values):

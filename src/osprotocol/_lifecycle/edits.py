@@ -1,4 +1,11 @@
-"""What approvers may change of what they approve, and the version that a vote is for."""
+"""Edits of an approval's payload: what approvers may change it to, and which version a vote is for.
+
+With ``wait_for_approval(edit=...)``, an approver may approve a changed payload. The request keeps the original in
+`RequestState.payload` and the edit in `RequestState.answer`. Each edit is a new revision with a new digest, and
+discards the earlier votes, so that nobody approves a version that they have not seen.
+
+`Editable` is for the code that asks. The functions are for `decide` and the views, which have only the stored request.
+"""
 
 from __future__ import annotations
 
@@ -34,35 +41,38 @@ _EDIT, _PAYLOAD = "wait_for_approval.edit", "payload of wait_for_approval"
 
 
 class Editable:
-    """What the payload of an approval may be changed to.
+    """The type or schema that an edited payload must fit, and the reader of such payloads.
 
     Args:
-        edit: a type, a `TypeAdapter`, or a JSON Schema where there is no type.
+        edit: a type, a `TypeAdapter`, or a JSON Schema if there is no type.
         payload: JSON of the payload.
-        given: the payload as the code passed it.
+        original: the payload as the code passed it, before it became JSON.
 
     Attributes:
-        schema: JSON Schema of the payload.
+        schema: the JSON Schema of the payload.
 
     Raises:
-        InvalidOptionError: there is no payload, or the schema is none. InvalidValueError: the payload does not fit.
+        InvalidOptionError: there is no payload, or `edit` is not a valid JSON Schema.
+        InvalidValueError: the payload does not fit.
     """
 
     __slots__ = ("_asked", "_codec", "_contents", "_given", "_has_links", "_payload", "schema")
 
-    def __init__(self, edit: Any, payload: str | None, given: Any = None) -> None:
+    def __init__(self, edit: Any, payload: str | None, original: Any = None) -> None:
         if payload is None:
             raise InvalidOptionError(_EDIT, "needs a payload, the value that approvers may change")
         is_schema = isinstance(edit, Mapping)
-        self._contents, self._has_links = contents_of(payload), Link in classes_in(given)
+        self._contents, self._has_links = contents_of(payload), Link in classes_in(original)
         self._codec: Codec[Any] = Codec(Any if is_schema else edit, _PAYLOAD)
         self.schema: dict[str, Any] = dict(edit) if is_schema else self._codec.schema()
         problem = find_problem(self.schema) or next(iter(problems_of(self.schema)), None) if is_schema else None
         if problem is not None:
             raise InvalidOptionError(_EDIT, f"is not a JSON Schema: {problem[0]} {problem[1]}")
         self._payload, self._asked = payload, self.load(payload)
-        is_stable = with_untouched(self._asked, self._asked, given) is self._asked
-        self._given = None if is_stable else Copier().copy(given)
+        # Loading the JSON runs the validators a second time. If that changes a field, keep a copy of the original, so
+        # that `approved` can restore the field.
+        survives_reload = with_untouched(self._asked, self._asked, original) is self._asked
+        self._given = None if survives_reload else Copier().copy(original)
 
     @property
     def has_type(self) -> bool:
@@ -71,11 +81,11 @@ class Editable:
 
     @property
     def is_validated_twice(self) -> bool:
-        """Whether `load` changes a field that was validated before, so that `approved` differs from it."""
+        """Whether `load` changes a field that was already validated, so that `approved` returns something else."""
         return self._given is not None
 
     def approved(self, payload: str) -> Any:
-        """As `load`, with the fields that nobody touched exactly as the code gave them."""
+        """Return an approved payload as `load` does, but with unedited fields exactly as the code passed them."""
         if self._given is None:
             return self.load(payload)
         is_as_asked = canonical(decode(payload)) == canonical(decode(self._payload))
@@ -83,19 +93,22 @@ class Editable:
 
     @property
     def compared_schema(self) -> dict[str, Any]:
-        """The schema as the journal has its digest."""
+        """The form of the schema whose digest the journal records, for replay to compare."""
         return self._codec.shared_schema(with_extensions=False) if self.has_type else self.schema
 
     @property
     def stored_schema(self) -> dict[str, Any]:
-        """The schema as the request has it."""
+        """The form of the schema that is stored with the request."""
         return from_type(self.schema) if self.has_type else self.schema
 
     def load(self, payload: str) -> Any:
-        """A payload as the type. Only the shape counts of a schema: all of it was checked when the change was made.
+        """Return the JSON of a payload as a value of the type.
+
+        Without a type, only the shape is checked against the schema; the whole schema was checked when the edit was
+        made.
 
         Raises:
-            InvalidValueError: it does not fit.
+            InvalidValueError: the payload does not fit.
         """
         problems = () if self.has_type else problems_in(decode(payload), self.schema, Strictness.SHAPE)
         if problems:
@@ -112,22 +125,25 @@ class Editable:
 
 
 def shown_digest(prompt: str, payload: str | None) -> str:
-    """SHA-256 of exactly what a person is shown."""
+    """Return the SHA-256 of exactly what a person is shown: the prompt and the payload."""
     return digest_of(canonical({"prompt": prompt, "payload": decode(payload)}))
 
 
 def payload_of(request: RequestState) -> str | None:
-    """What people are shown: what the run asked about, or what an approver made of it."""
+    """Return the payload that people are shown: an approver's edit if there is one, and otherwise the original."""
     return request.answer if is_changed(request) else request.payload
 
 
 def is_changed(request: RequestState) -> bool:
-    """Whether people vote on something else than the run asked about."""
+    """Return whether a request is an approval whose payload has been edited."""
     return request.kind == "approval" and request.answer is not None
 
 
 def with_current_fields(request: RequestState, vote: Vote) -> Vote:
-    """A vote whose value has no computed field that its changes have made wrong."""
+    """Return a vote without the stale values of computed fields in its edited payload.
+
+    A computed field, such as a total, is out of date once the approver has changed the object that it belongs to.
+    """
     if vote.value is None or request.schema is None or COMPUTED not in request.schema:
         return vote
     schema = decode(request.schema)
@@ -138,15 +154,15 @@ def with_current_fields(request: RequestState, vote: Vote) -> Vote:
 
 
 def is_shown(request: RequestState, value: str) -> bool:
-    """Whether a value is what people vote on now."""
+    """Return whether a JSON value equals the payload on which people are voting now."""
     return canonical(decode(value)) == canonical(decode(payload_of(request)))
 
 
 def version_meant(request: RequestState, vote: Vote) -> str | None:
-    """What the person has seen who votes; None if that makes no difference.
+    """Return the version of the request that a vote is for, in the form of `Vote.seen`; None if any version will do.
 
-    Who names the value itself needs to have seen nothing else. Who says nothing means what the run asked about: nobody
-    approves by accident what others made of it.
+    A vote that includes the current payload needs no version. A vote with neither a payload nor a version means the
+    original, so that nobody approves someone else's edit by accident.
     """
     if vote.value is not None and is_shown(request, vote.value):
         return None
@@ -156,11 +172,13 @@ def version_meant(request: RequestState, vote: Vote) -> str | None:
 
 
 def change_to(request: RequestState, value: str) -> RequestState:
-    """The next version of an approval, for which nobody has voted. Silence does not approve it.
+    """Return the next revision of an approval, with `value` as its payload and no votes.
+
+    An edited approval is never approved by its timeout.
 
     Raises:
-        InvalidAnswerError: the value does not fit, or nobody may change this approval.
-        LimitExceededError: it was changed too often.
+        InvalidAnswerError: the value does not fit, or the approval allows no edits.
+        LimitExceededError: the approval was edited too often.
     """
     problems: tuple[tuple[str, str], ...] = (("$", "cannot be changed; approve or reject it as it is"),)
     if request.schema is not None:
@@ -185,7 +203,11 @@ def change_to(request: RequestState, value: str) -> RequestState:
 
 
 def edited_text(before: str | None, after: str, schema: str | None) -> str:
-    """An edit as it is stored: with the notes and classes of the version before it, where they still hold."""
+    """Return the text to store for the edited JSON `after`.
+
+    An approver sends plain JSON. So the type metadata of the previous version, such as time zones and the classes of
+    union members, is carried over wherever it still applies.
+    """
     text = with_notes_of(before, after)
     if before is None or schema is None:
         return text
@@ -201,7 +223,7 @@ def edited_text(before: str | None, after: str, schema: str | None) -> str:
 
 
 def unchanged(request: RequestState) -> RequestState:
-    """An approval about what the run asked about, whatever people made of it."""
+    """Return an approval with its original payload, without any edit."""
     if not is_changed(request):
         return request
     return request._replace(answer=None, digest=shown_digest(request.prompt, request.payload))

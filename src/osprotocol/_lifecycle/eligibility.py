@@ -97,7 +97,7 @@ class Eligibility(NamedTuple):
     other_addresses: frozenset[tuple[str, str]] = frozenset()
 
     def key(self, name: str) -> str:
-        """Return the key that all names of one person share."""
+        """Return the key that all names of one person share. An account's address maps to its user."""
         spelled = name_key(name)
         for address, user in self.aliases:
             if address == spelled:

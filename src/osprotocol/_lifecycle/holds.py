@@ -105,6 +105,6 @@ def meant_by(answer: object, payload_by_id: Mapping[str, object]) -> list[str]:
 
 
 def ancestors(state: RunState, load: Callable[[int], RunState | None]) -> Iterator[RunState]:
-    """Yield the runs above a run, from its parent, up to the first that has ended."""
+    """Yield a run's ancestors, nearest first, and stop before one that has ended. `load` reads a run by key."""
     while state.parent is not None and (parent := load(state.parent)) is not None and not parent.is_final:
         yield (state := parent)

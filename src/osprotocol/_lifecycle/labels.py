@@ -1,6 +1,6 @@
-"""`RunLabels`: the codec of ``runs.labels``, which has the user's labels and three facts of our own.
+"""`RunLabels` reads and writes the column ``runs.labels``: the user's labels, and three internal entries.
 
-The column is a JSON object. A user's label has a name that is not empty and has no ``=``, which leaves these for us:
+The column is a JSON object. The name of a user's label is never empty and has no ``=``, so these are free:
 
     ""        the title
     "=queue"  the declared queue
@@ -24,6 +24,7 @@ _TITLE: Final = ""
 _QUEUE: Final = "=queue"
 _INHERITED: Final = "="
 _RESERVED: Final = "="
+"""The character that no user's label has in its name. It also separates the names of the inherited labels."""
 
 
 class RunLabels:
@@ -47,7 +48,7 @@ class RunLabels:
         title: str | None = None,
         declared_queue: str | None = None,
     ) -> RunLabels:
-        """Return the labels of a new run. `inherited` names those of the `user` labels that it passes on."""
+        """Return the labels of a new run. `inherited` names the `user` labels that the run passes on to other runs."""
         stored = dict(user)
         if inherited:
             stored[_INHERITED] = _RESERVED.join(dict.fromkeys(inherited))
@@ -59,16 +60,16 @@ class RunLabels:
 
     @classmethod
     def parse(cls, text: str) -> RunLabels:
-        """Read the column.
+        """Return the labels in the text of the column.
 
         Raises:
-            ValueError: it is not JSON.
+            ValueError: the text is not JSON.
         """
         return cls(json.loads(text))
 
     @classmethod
     def parse_or_empty(cls, text: str | None) -> RunLabels:
-        """Read the column for a caller that can do without it. Damaged labels count as none."""
+        """Return the labels in the text of the column, or no labels if the text is missing or damaged."""
         try:
             stored = json.loads(text or NO_LABELS)
         except ValueError:
@@ -104,15 +105,21 @@ class RunLabels:
         return {name: self._stored[name] for name in self._stored[_INHERITED].split(_RESERVED)}
 
     def with_user(self, labels: Mapping[str, str]) -> RunLabels:
-        """Return these labels and some more, which replace those of the same name."""
+        """Return a copy with more user labels, which replace existing labels of the same name."""
         return RunLabels({**self._stored, **labels})
 
     def inheriting(self, passed_on: Mapping[str, str]) -> RunLabels:
-        """Return these labels and those of another run, to be passed on in turn. Our own values take precedence."""
+        """Return a copy with the labels that another run passes on, marked to be passed on in turn.
+
+        If both runs have a label, this run's value wins.
+        """
         names = _RESERVED.join({**passed_on, **self.inherited})
         return RunLabels({**passed_on, **self._stored, _INHERITED: names})
 
 
 def searchable_name(column: str) -> str:
-    """Return SQL for the name of an entry as the text search sees it. Of the queue, only the value can match."""
+    """Return an SQL expression for the name of an entry as the text search sees it.
+
+    `column` is the SQL for the stored name. The name of the queue's entry becomes empty, so only its value can match.
+    """
     return f"CASE {column} WHEN '{_QUEUE}' THEN '' ELSE {column} END"

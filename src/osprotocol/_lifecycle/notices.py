@@ -1,6 +1,8 @@
-"""The message of a request: its parts, and the sentences in which they are stored.
+"""Reads and writes `RequestState.message`, the notes that people see beside a request.
 
-Earlier releases search for these sentences, so none may change, and a veto comes first.
+The message is one text, joined from up to three parts (see `Notice`), and `parse_notice` splits it again by its fixed
+wording. One part is a *veto*: because a person has rejected the request before, or may have, a timeout must not approve
+it. Earlier releases search for these sentences too, so none of them may change, and a veto must come first.
 """
 
 from __future__ import annotations
@@ -18,19 +20,21 @@ _REJECTED: Final = "The last answer was rejected: "
 _WARNING_AT_END: Final = re.compile(rf"(?:^|\. )({_RESTORED}: [a-z ]+ \S+)\Z")
 
 PLAIN_VETO: Final = f"{_VETO} this"
-"""The veto of a restored request, which somebody may have rejected since the backup."""
+"""The veto of a request in a restored backup, which somebody may have rejected since the backup was made."""
 LIKE_VETO: Final = f"{_VETO}%"
+"""The SQL LIKE pattern of a message with a veto."""
 LIKE_RESTORED: Final = f"%{_RESTORED}%"
+"""The SQL LIKE pattern of a message with the warning about a restored backup."""
 
 
 class Notice(NamedTuple):
-    """What people should know about a request.
+    """The parts of a request's message.
 
     Attributes:
-        veto: says that no timeout approves it, nor a request that repeats it.
-        restored: warns that it may have been answered before.
-        is_unused: the code never read its answer. That is stored alone.
-        problem: why it is asked again. An edit or an invalid answer replaces only this part.
+        veto: the sentence that says that no timeout approves the request, or a request that repeats it.
+        restored: the warning that the request may have been answered since a backup was made.
+        is_unused: the code never read the answer. This part is stored alone, without the others.
+        problem: why the request is asked again. An edit or an invalid answer replaces only this part.
     """
 
     veto: str | None = None
@@ -40,16 +44,17 @@ class Notice(NamedTuple):
 
     @property
     def text(self) -> str | None:
-        """The stored form. The query ``warn_of_restore`` joins the parts in the same way."""
+        """The stored message; None if it has no parts. The query ``warn_of_restore`` joins them in the same way."""
         if self.is_unused:
             return _UNUSED
         problem = self.problem
         if problem and self.veto not in (None, PLAIN_VETO):
-            problem = _REJECTED + problem  # such a veto ends with a person's own words
+            # Such a veto ends with a person's own words, so `parse_notice` needs a marker to find its end.
+            problem = _REJECTED + problem
         return ". ".join(filter(None, (self.veto, problem, self.restored))) or None
 
     def shown(self, *, is_reopened: bool) -> str:
-        """Return it for people, each part after what kind of part it is."""
+        """Return the message for people, introduced by "Note:" or, if it was reopened, by why the answer failed."""
         if not (is_reopened and self.problem):
             return f"Note: {self.text}"
         rest = self._replace(problem=None).text
@@ -73,17 +78,17 @@ def parse_notice(message: str | None) -> Notice:
 
 
 def with_problem(message: str | None, problem: str | None) -> str | None:
-    """Return the message of a request that is asked again, with its veto and its warning."""
+    """Return a stored message with its problem replaced, or removed for None. Its veto and its warning stay."""
     notice = parse_notice(message)
     return Notice(notice.veto, notice.restored, problem=problem).text
 
 
 def veto_after_rejection(request_id: str, names: str, reasons: str) -> str:
-    """Return the veto of a request that repeats a rejected one."""
+    """Return the veto for a request that repeats the request `request_id`, which the people `names` rejected."""
     text = f"{PLAIN_VETO}, because {names} rejected it in request {request_id}{reasons and ': '}{reasons}"
     return text[: limits.TEXT_CHARACTERS]
 
 
 def restore_warning(backup_at: int) -> str:
-    """Return the warning on a request that was open in a backup."""
+    """Return the warning for a request that was open in a backup made at the instant `backup_at`."""
     return f"{_RESTORED}: this request may have been answered and acted on since {to_iso(backup_at)}."

@@ -1,7 +1,10 @@
-"""Positions: where in the code of a run something was asked for.
+"""Positions, which identify each operation of a run by its place in the order of the code's calls.
 
-A position is dotted numbers from 1: ``3`` is the third operation of the workflow; ``3.2.1`` is the first operation
-in the second branch of the gather that was the third. Odd places count operations, even places name branches.
+A position is a dotted list of numbers that count from 1. ``3`` is the workflow's third operation. If that is a *group*
+(a gather, map, race or `ctx.host`), ``3.2.1`` is the first operation in its second branch. So the numbers alternate
+between operations and branches, and ``3.2`` is the prefix of a branch, not a position.
+
+Replay and the planning of retries use these functions to work out which operations came before or after which.
 """
 
 from __future__ import annotations
@@ -10,131 +13,151 @@ import re
 from collections.abc import Collection, Iterable, Iterator
 
 is_position = re.compile(r"[1-9][0-9]*(\.[1-9][0-9]*\.[1-9][0-9]*)*").fullmatch
-"""Whether a text is one."""
+"""Returns a match if a text is a well-formed position, and otherwise None."""
 
 
 HOSTED = 1 << 40
-"""Branches from this number on are operations of code that `ctx.host` runs: not numbered in order, but by a digest."""
+"""Branch numbers from this one on belong to operations inside `ctx.host`. They derive from a digest, not from an
+order."""
 
 
 def host_of(position: str) -> str:
-    """The position of the `ctx.host` that an operation is in, the outermost if there are several; ``""`` without."""
+    """Return the position of the outermost `ctx.host` that contains an operation; ``""`` if there is none."""
     numbers = position.split(".")
-    places = (place for place in range(1, len(numbers), 2) if int(numbers[place]) >= HOSTED)
-    return ".".join(numbers[: next(places, 0)])
+    hosted_indexes = (index for index in range(1, len(numbers), 2) if int(numbers[index]) >= HOSTED)
+    return ".".join(numbers[: next(hosted_indexes, 0)])
 
 
 def parts(position: str) -> tuple[int, ...]:
-    """The numbers of a position."""
+    """Return the numbers of a position: ``(3, 2, 1)`` for ``3.2.1``."""
     return tuple(int(part) for part in position.split("."))
 
 
 def behind(positions: Iterable[str], outcomes: Iterable[str]) -> list[str]:
-    """Those positions at which code stood that had seen one of the outcomes.
+    """Return the `positions` that the code reached after it had seen the outcome at one of the `outcomes`.
 
-    Code sees an outcome when it stands later in the same branch, or behind the gather that joined that branch.
-    Branches that ran beside it have not seen it.
+    Code has seen an outcome if it is later in the same branch, or comes after the group that joined that branch. So
+    ``3.2.2`` and ``4`` have seen the outcome of ``3.2.1``, but ``3.1.5``, in a parallel branch, has not.
     """
-    first: dict[tuple[int, ...], int] = {}
+    first_outcome_by_branch: dict[tuple[int, ...], int] = {}
     for outcome in outcomes:
         numbers = parts(outcome)
-        for place in range(0, len(numbers), 2):
-            branch = numbers[:place]
-            first[branch] = min(numbers[place], first.get(branch, numbers[place]))
+        for index in range(0, len(numbers), 2):
+            branch = numbers[:index]
+            first_outcome_by_branch[branch] = min(numbers[index], first_outcome_by_branch.get(branch, numbers[index]))
 
     def is_behind(numbers: tuple[int, ...]) -> bool:
-        places = range(0, len(numbers), 2)
-        return any(numbers[place] > first.get(numbers[:place], numbers[place]) for place in places)
+        indexes = range(0, len(numbers), 2)
+        return any(numbers[index] > first_outcome_by_branch.get(numbers[:index], numbers[index]) for index in indexes)
 
     return [position for position in positions if is_behind(parts(position))]
 
 
 def repeated(positions: Iterable[str], failures: Iterable[str], causes: Collection[str]) -> list[str]:
-    """Which failures a new attempt executes again.
+    """Return the positions of the failures that a new attempt executes again.
 
-    Those that ended the attempt; with one of a gather or map, every branch of it that ended in a failure, because the
-    code may have learned of all before it raised. Where no failure led to what it raised, it may have collected them:
-    then every branch that ended in a failure.
+    These are the `causes`. If a cause is inside a group, so is the failure that ended each other branch of that group,
+    because the code may have seen them all before it raised. Without any causes, the code may have collected failures
+    and then raised an error of its own, so every failure that ended a branch is executed again.
 
     Args:
-        positions: where something was done.
-        failures: those of them that failed.
-        causes: failures that led to what ended the attempt.
+        positions: the positions of all recorded operations.
+        failures: the positions of the operations that failed.
+        causes: the failures that led to the error that ended the attempt.
     """
     reached = furthest(positions)
-    collected = [one for one in failures if "." in one and _is_last(reached, one)]
+    branch_failures = [failure for failure in failures if "." in failure and _is_last(reached, failure)]
     if not causes:
-        return collected
+        return branch_failures
     groups = {outermost(cause) for cause in causes if "." in cause}
-    beside = [one for one in collected if one not in causes and outermost(one) in groups]
-    # A failure that the branch went on from, into another one, is not what ended it.
-    last = furthest((*causes, *beside))
-    return [*causes, *(one for one in beside if _is_last(last, one, all_the_way=True))]
+    sibling_failures = [
+        failure for failure in branch_failures if failure not in causes and outermost(failure) in groups
+    ]
+    # If the code continued after a failure and failed again later, only the later failure ended its branch.
+    last_failure_by_branch = furthest((*causes, *sibling_failures))
+    return [
+        *causes,
+        *(
+            failure
+            for failure in sibling_failures
+            if _is_last(last_failure_by_branch, failure, in_outer_branches_too=True)
+        ),
+    ]
 
 
 def outermost(position: str) -> str:
-    """The position of the workflow's own operation that is or contains this one."""
+    """Return the position of the top-level operation that is or contains this one: ``3`` for ``3.2.1``."""
     return position.partition(".")[0]
 
 
-def _is_last(reached: dict[str, int], position: str, *, all_the_way: bool = False) -> bool:
-    """Whether its branch did nothing after it; and, `all_the_way`, those around it nothing after the gather."""
+def _is_last(reached: dict[str, int], position: str, *, in_outer_branches_too: bool = False) -> bool:
+    """Return whether an operation is the last of its branch, according to `reached`, a result of `furthest`.
+
+    With `in_outer_branches_too`, each group around it must also be the last of its own branch. The workflow's top level
+    is not checked.
+    """
     branch, _, number = position.rpartition(".")
     while branch and reached[branch] == int(number):
-        if not all_the_way:
+        if not in_outer_branches_too:
             return True
         branch, _, number = branch.rpartition(".")[0].rpartition(".")
     return not branch
 
 
 def furthest(positions: Iterable[str]) -> dict[str, int]:
-    """How far each branch came: its last operation by the branch's own position, ``""`` for the workflow itself."""
-    found: dict[str, int] = {}
+    """Return the number of the last operation in each branch, by the branch's prefix; ``""`` is the top level.
+
+    For example, ``["1", "3.2.4"]`` results in ``{"": 3, "3.2": 4}``.
+    """
+    last_by_branch: dict[str, int] = {}
     for position in positions:
         branch, _, number = position.rpartition(".")
         while True:
-            found[branch] = max(found.get(branch, 0), int(number))
+            last_by_branch[branch] = max(last_by_branch.get(branch, 0), int(number))
             if not branch:
                 break
             branch, _, number = branch.rpartition(".")[0].rpartition(".")
-    return found
+    return last_by_branch
 
 
 def is_past(reached: dict[str, int], position: str) -> bool:
-    """Whether code that came as far as `reached` had passed the place in front of `position`.
+    """Return whether the code had already got to `position` or beyond, according to a result of `furthest`.
 
-    It had if its branch did anything from there on, or if the code behind the gather that joined the branch did.
+    It had if the position's branch has an operation there or later, or if there is one after a group around it.
     """
     branch, _, number = position.rpartition(".")
-    least = int(number)
-    while reached.get(branch, 0) < least:
+    min_number = int(number)
+    while reached.get(branch, 0) < min_number:
         if not branch:
             return False
         branch, _, number = branch.rpartition(".")[0].rpartition(".")
-        least = int(number) + 1
+        min_number = int(number) + 1
     return True
 
 
 def after(position: str) -> str:
-    """The position of the next operation in the same branch."""
+    """Return the position of the next operation in the same branch: ``3.2.2`` for ``3.2.1``."""
     branch, dot, number = position.rpartition(".")
     return f"{branch}{dot}{int(number) + 1}"
 
 
 def group_of(position: str) -> str:
-    """The position of the gather, map, race or host that an operation is directly in; ``""`` without."""
+    """Return the position of the group that directly contains an operation; ``""`` at the top level."""
     return position.rpartition(".")[0].rpartition(".")[0]
 
 
 def groups_around(position: str) -> Iterator[str]:
-    """The positions of all groups that an operation is in, from the innermost."""
+    """Yield the positions of all groups that contain an operation, innermost first."""
     while position := group_of(position):
         yield position
 
 
-def is_beside(one: str, other: str) -> bool:
-    """Whether two operations are in different branches of a gather, map or race. Hosted ones have no known order."""
-    for place, (left, right) in enumerate(zip(one.split("."), other.split("."), strict=False)):
+def is_beside(position: str, other: str) -> bool:
+    """Return whether two operations are in different branches of the same gather, map or race.
+
+    The branches of a `ctx.host` do not count, because the order of hosted operations is not known.
+    """
+    for index, (left, right) in enumerate(zip(position.split("."), other.split("."), strict=False)):
         if left != right:
-            return place % 2 == 1 and int(left) < HOSTED
+            return index % 2 == 1 and int(left) < HOSTED
     return False

@@ -1,4 +1,9 @@
-"""Validate requests to people, build the commands that open them, and convert a closed approval to its result."""
+"""Validates the options of requests, builds the commands that open them, and converts an approval to its result.
+
+Workflow code (`ctx.wait_for_approval` and its relatives) and clients that open a gate from outside both use these
+functions, so both get the same checks and store the same requests. The arguments `key`, `epoch` and `position` are
+those of `OpenRequest`; a gate has neither an epoch nor a position.
+"""
 
 from __future__ import annotations
 
@@ -51,26 +56,30 @@ def check_config(config: ApprovalConfig, starters: Sequence[str] = ()) -> None:
         raise InvalidOptionError("ApprovalConfig.escalate_ms", problem)
 
 
-def approval_text(payload: Any, what: str, role: Role) -> str | None:
-    """Like `dump_untyped`, for an approval: file contents are carried beside the JSON, not in it."""
+def approval_text(payload: Any, subject: str, role: Role) -> str | None:
+    """Return the JSON of an approval's payload, or None without one. File contents travel beside the JSON, not in it.
+
+    `subject` names the value in error messages, and `role` is passed on to `dump_untyped`.
+    """
     if payload is None:
         return None
     contents: dict[str, bytes] = {}
     with contents_in(contents):
-        text = dump_untyped(payload, what, role)
+        text = dump_untyped(payload, subject, role)
     return with_files(text, contents)
 
 
-def check_prompt(prompt: str, what: str) -> str:
-    """Validate a prompt and return it.
+def check_prompt(prompt: str, argument_name: str) -> str:
+    """Validate a prompt and return it. `argument_name` is for the error message.
 
     Raises:
-        InvalidOptionError: it is empty or not text. LimitExceededError: it is too long.
+        InvalidOptionError: the prompt is empty or not text.
+        LimitExceededError: the prompt is too long.
     """
     if not str(prompt).strip() or find_problem(prompt) is not None:
-        raise InvalidOptionError(what, "must be readable text and not empty")
+        raise InvalidOptionError(argument_name, "must be readable text and not empty")
     if len(prompt) > limits.TEXT_CHARACTERS:
-        raise LimitExceededError(what, len(prompt), "TEXT_CHARACTERS", limits.TEXT_CHARACTERS)
+        raise LimitExceededError(argument_name, len(prompt), "TEXT_CHARACTERS", limits.TEXT_CHARACTERS)
     return prompt
 
 
@@ -111,7 +120,10 @@ def eligibility_fields(config: ApprovalConfig) -> dict[str, Any]:
 
 
 def rules_of(config: ApprovalConfig) -> tuple[dict[str, Any], ...]:
-    """Return the eligibility rules other than the approvers, as replay compares them; empty if there are none."""
+    """Return the rules of who may answer, other than the approvers, for the fingerprint that replay compares.
+
+    The result is a tuple of one dict, or an empty tuple if no such rule is set.
+    """
     names = ("four_eyes", "not_by", "escalate_ms", "escalate_to")
     rules = {name: value for name in names if (value := getattr(config, name))}
     return (rules,) if rules else ()
@@ -120,7 +132,7 @@ def rules_of(config: ApprovalConfig) -> tuple[dict[str, Any], ...]:
 def input_request(
     key: int, epoch: int | None, position: str | None, prompt: str, answer: Codec[Any], timeout_ms: int | None
 ) -> c.OpenRequest:
-    """Return the command that opens an input request."""
+    """Return the command that opens an input request. `answer` is the codec of the answer's type."""
     schema = answer.shared_schema(with_extensions=True)
     return c.OpenRequest(
         epoch=epoch,
@@ -136,7 +148,7 @@ def input_request(
 
 
 def topic_of(name: str, key: str) -> str:
-    """Return the topic that matches a message with the requests that wait for it."""
+    """Return the topic of a message with this name and key. Requests wait for messages by their topic."""
     return encode([name, key])
 
 

@@ -1,8 +1,9 @@
-"""The records of `ctx.saga`, and their positions.
+"""The event types and positions with which `ctx.saga` is recorded in the journal.
 
-A block is a group with two branches. If it is at position ``3``, its body has ``3.1.1``, ``3.1.2`` and so on, and its
-rollback ``3.2.1`` and so on. A retry that begins it again uses the branches 3 and 4, which gives it new idempotency
-keys, requests and random values.
+A saga is a block whose code registers *undos*, steps that are run in reverse order (the *rollback*) if the block does
+not complete. A block is a group with two branches. If it is at position ``3``, its body has ``3.1.1``, ``3.1.2`` and so
+on, and its rollback ``3.2.1`` and so on. A retry that begins the block again uses the branches 3 and 4, and so gets new
+idempotency keys, requests and random values.
 """
 
 from __future__ import annotations
@@ -10,41 +11,53 @@ from __future__ import annotations
 from typing import Final, Literal, TypeAlias
 
 SAGA: Final = "saga"
-"""The kind of these records."""
+"""The kind of operation that these events record."""
 
 STARTED: Final = "saga.started"
-"""At the position of the block. ``branch`` is the number of its body."""
+"""Recorded at the position of the block. The field ``branch`` is the branch number of its body."""
 UNDO_REGISTERED: Final = "saga.undo-registered"
-"""Where the code called `Saga.undo`, with the name and digest of the step. ``saga`` is the position of its block."""
+"""Recorded where the code called `Saga.undo`, with the step's name and digest. ``saga`` is the position of the
+block."""
 COMPLETED: Final = "saga.completed"
-"""The last position of a body that has ended normally."""
+"""Recorded at the last position of a body that has ended normally."""
 ROLLING_BACK: Final = "saga.rolling-back"
-"""The first position of a rollback. It has the ``cause``, and the names of the ``undos`` in their order."""
+"""Recorded at the first position of a rollback, with its ``cause`` and the names of the ``undos`` in their order."""
 ROLLED_BACK: Final = "saga.rolled-back"
-"""The last position of a rollback. ``skipped`` has the names of the undos that a person has skipped, and
-``skippedWait`` says whether one has let it continue beside work that had not ended."""
+"""Recorded at the last position of a rollback.
+
+``skipped`` has the names of the undos that a person has skipped. ``skippedWait`` says whether a person has let the
+rollback continue beside work that had not ended.
+"""
 
 THREAD_ABANDONED: Final = "saga.thread-abandoned"
-"""The ``thread`` of a ``step`` continues in a ``worker``. The name is the position of the step or of its child run."""
+"""Records that the ``thread`` of a ``step`` is still running in a ``worker``.
+
+The event's name is the position of the step, or of the child run that contains it.
+"""
 THREAD_ENDED: Final = "saga.thread-ended"
-"""That ``thread`` has ended."""
+"""Records that an abandoned ``thread`` has ended."""
 
 Cause: TypeAlias = Literal["error", "stop", "cancel", "timeout", "cut-off"]
-"""The block raised; its branch was stopped; the run was cancelled, has timed out, or is out of time for its cleanup."""
+"""Why a block rolls back.
+
+In this order: it raised, its branch was stopped, the run was cancelled, the run has timed out, or the run is out of
+time for its cleanup.
+"""
 HALTING_CAUSES: Final = ("timeout", "cut-off")
-"""After these, the code never leaves its block, and only the undos run."""
+"""The causes after which the code never leaves its block, so that only the undos run."""
 
 UNDO: Final = "undo"
-"""The reason of the attention requests of a rollback."""
+"""The ``reason`` in the payload of the attention requests that a rollback opens."""
 
 FIRST_BRANCH: Final = 1
+"""The branch number of a block's body before any retry."""
 
 
 def body_prefix(block: str, branch: int) -> str:
-    """Return how the positions in the body of a block begin."""
+    """Return the prefix of the positions in the body of the block at position `block`."""
     return f"{block}.{branch}."
 
 
 def rollback_prefix(block: str, branch: int) -> str:
-    """Return how the positions begin in the rollback of that body."""
+    """Return the prefix of the positions in the rollback of the body with the number `branch`."""
     return f"{block}.{branch + 1}."

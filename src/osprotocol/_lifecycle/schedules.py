@@ -1,4 +1,9 @@
-"""What happens to a schedule: `settle` says which run is due, the rest is how people change one. All of it is pure."""
+"""The stored state of a schedule, and the pure functions that change it.
+
+A *tick* is an instant at which a schedule is due. Each tick starts at most one run, because the run's id derives from
+the schedule's name and the tick. To *settle* a schedule is to account for all its ticks up to now: `settle` returns the
+tick to start, and counts earlier ones as missed. `_engine/runs/schedules.py` stores the results and starts the runs.
+"""
 
 from __future__ import annotations
 
@@ -18,33 +23,38 @@ from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._values.json import decode, decode_or
 
 MISSED = 1_000
-"""Ticks that nobody could start are counted as far as this."""
+"""The most missed ticks that one call of `settle` counts."""
 LABEL, TICK = "schedule", "scheduled-at"
-"""The labels of a schedule's runs: its name, and the tick in ISO 8601 with milliseconds."""
+"""The names of two labels of a scheduled run: the schedule's name, and the tick in ISO 8601 with milliseconds."""
 DECLARED = "schedule:declared"
-"""Who has set a schedule that a workflow declares. Setting it by hand makes it that person's."""
+"""The `Schedule.set_by` of a schedule that a workflow declares. A person who sets the schedule by hand replaces it."""
 NEWER = " "
-"""Follows the stored workflow of a schedule once for each format after the first, so older workers leave its ticks."""
+"""Appended to a schedule's stored workflow name once for each format after the first.
+
+Older workers then do not recognize the workflow, and leave the schedule's ticks to newer ones.
+"""
 
 
 class Tick(NamedTuple):
-    """A time at which a schedule is due, in microseconds."""
+    """An instant, in microseconds, at which the named schedule is due."""
 
     schedule: str
     at: int
 
     @property
     def run_id(self) -> str:
-        """The id of its run, which is the same whoever starts it."""
+        """The id of the tick's run, which is the same whichever worker starts it."""
         return derived_id(LABEL, self.schedule, str(self.at))
 
 
 @lru_cache(maxsize=1_024)
 def tick_of(seed: str, labels: str) -> Tick | None:
-    """The tick of a run, from its columns of these names; None if no schedule started it.
+    """Return the tick that started a run, given the run's `seed` and `labels`; None if no schedule started it.
 
-    Anybody can set labels, so they count only if they lead to the seed, which retries and forks inherit.
+    Anybody can set labels, so they count only if the tick's run id equals the seed. Retries and forks inherit the seed,
+    and so have the tick of their source.
     """
+    # Searching the text first avoids parsing the labels of most runs.
     if TICK not in labels:
         return None
     try:
@@ -52,27 +62,28 @@ def tick_of(seed: str, labels: str) -> Tick | None:
         name, at = str(by_name[LABEL]), from_datetime(datetime.fromisoformat(by_name[TICK]))
     except (AttributeError, KeyError, TypeError, ValueError):
         return None
-    # The ticks of an interval have microseconds, which the label lacks.
+    # The ticks of an interval have microseconds, which the label lacks, so try each one.
     candidates = (Tick(name, at + microseconds) for microseconds in range(US_PER_MS))
     return next((tick for tick in candidates if tick.run_id == seed), None)
 
 
 class Schedule(NamedTuple):
-    """One schedule, as it is stored. Instants are microseconds.
+    """A row of the table ``schedules``; the fields are its columns. Instants are microseconds.
 
     Attributes:
+        rule, zone: when it is due; see `Rule`.
         input, options: what its runs are started with, as JSON.
-        overlap: what happens when the last run has not ended: ``skip``, ``allow`` or ``cancel``.
-        since: from when a rule that is an interval counts.
-        settled_at: how far its ticks are dealt with.
-        next_at: the next tick; None while it is paused.
-        run: the last that it started.
-        skipped, skipped_for: how many ticks started nothing since then, because of which run.
-        missed: how many ticks passed while nobody could start them.
-        set_by: who set it last, and so starts its runs.
-        skipped_in_a_row: how many of the newest ticks were skipped.
-        error: why the newest tick could not be computed or started.
-        has_own_cleanup_timeout: as for a run. Among the `options`, releases up to 0.5.0 would reject it.
+        overlap: what happens if the previous run has not ended: ``skip``, ``allow`` or ``cancel``.
+        since: the instant from which an interval counts.
+        settled_at: all ticks up to this instant have been accounted for.
+        next_at: the next tick; None while the schedule is paused.
+        run: the id of the last run that it started.
+        skipped, skipped_for: how many ticks have been skipped since then, and because of which unfinished run.
+        missed: how many ticks passed while no worker could start them.
+        set_by: who set the schedule last, and so counts as the starter of its runs.
+        skipped_in_a_row: how many of the latest ticks were skipped.
+        error: why the latest tick could not be computed or started.
+        has_own_cleanup_timeout: as in `RunState`. It is not in `options`, where releases up to 0.5.0 would reject it.
     """
 
     name: str
@@ -99,18 +110,18 @@ class Schedule(NamedTuple):
 
     @property
     def timing(self) -> Rule:
-        """When it is due."""
+        """The `Rule` that computes the schedule's ticks."""
         return Rule(self.rule, self.zone, self.since)
 
     @property
     def row(self) -> Schedule:
-        """As it is written. Queries remove the mark again."""
-        is_newer = decode_or(self.options, dict, {}).keys() & NEWER_OPTIONS.values()
-        format = max(format_of(self.input), STABLE_REPLAY if is_newer else FIRST_FORMAT)
+        """The schedule as it is written, with the `NEWER` marks that it needs. Queries remove the marks again."""
+        newer_options = decode_or(self.options, dict, {}).keys() & NEWER_OPTIONS.values()
+        format = max(format_of(self.input), STABLE_REPLAY if newer_options else FIRST_FORMAT)
         return self._replace(workflow=self.workflow + NEWER * (format - FIRST_FORMAT))
 
     def settled(self, now: int) -> Schedule:
-        """As it is when everything until now is dealt with."""
+        """Return the schedule with all ticks up to `now` accounted for, and with its next tick."""
         next_at = None if self.paused_at is not None else self.timing.next(now)
         return self._replace(settled_at=now, next_at=next_at)
 
@@ -140,56 +151,59 @@ def overlapped_runs(schedule: Schedule, unfinished: Iterable[UnfinishedRun]) -> 
 
 
 def ticks_for_trigger(schedule: Schedule, now: int) -> Iterator[Tick]:
-    """Yield the ticks that a run can have which a person starts now: each millisecond from now on.
+    """Yield the ticks that a manually triggered run may use: each millisecond from now on, without end.
 
-    A tick has at most one run, so the times at which the rule is due are left to the rule.
+    A tick has at most one run, so the instants at which the rule itself is due are left out.
     """
-    for at in count(now - now % US_PER_MS, US_PER_MS):  # labels and HTTP have milliseconds
+    for at in count(now - now % US_PER_MS, US_PER_MS):  # Labels and HTTP have only milliseconds.
         if schedule.timing.next(at - 1) != at:
             yield Tick(schedule.name, at)
 
 
-def replace(known: Schedule | None, new: Schedule, now: int) -> Schedule:
-    """Set a schedule. One of that name keeps its pause and what it has counted; a new rule counts from now on."""
-    if known is None:
+def replace(existing: Schedule | None, new: Schedule, now: int) -> Schedule:
+    """Return the schedule to store when `new` is set, given the `existing` one of that name, if any.
+
+    An existing schedule keeps its pause and its counts. If the rule or the zone changes, the new rule counts from now.
+    """
+    if existing is None:
         return new._replace(created_at=now).settled(now)
-    kept = new._replace(
-        run=known.run,
-        skipped=known.skipped,
-        skipped_for=known.skipped_for,
-        skipped_in_a_row=known.skipped_in_a_row if new.overlap == "skip" else 0,
-        missed=known.missed,
-        paused_at=known.paused_at,
-        paused_by=known.paused_by,
-        created_at=known.created_at,
+    merged = new._replace(
+        run=existing.run,
+        skipped=existing.skipped,
+        skipped_for=existing.skipped_for,
+        skipped_in_a_row=existing.skipped_in_a_row if new.overlap == "skip" else 0,
+        missed=existing.missed,
+        paused_at=existing.paused_at,
+        paused_by=existing.paused_by,
+        created_at=existing.created_at,
     )
-    if (known.rule, known.zone) != (new.rule, new.zone):
-        return kept.settled(now)
-    is_same = (known.workflow, known.input, known.options) == (new.workflow, new.input, new.options)
-    error = known.error if is_same else None
-    return kept._replace(since=known.since, settled_at=known.settled_at, next_at=known.next_at, error=error)
+    if (existing.rule, existing.zone) != (new.rule, new.zone):
+        return merged.settled(now)
+    is_same = (existing.workflow, existing.input, existing.options) == (new.workflow, new.input, new.options)
+    error = existing.error if is_same else None
+    return merged._replace(since=existing.since, settled_at=existing.settled_at, next_at=existing.next_at, error=error)
 
 
 def pause(schedule: Schedule, by: str, now: int) -> Schedule:
-    """Start nothing any more."""
+    """Return the schedule paused, so that it starts no runs. Pausing it again changes nothing."""
     return schedule if schedule.paused_at else schedule._replace(paused_at=now, paused_by=by, next_at=None)
 
 
 def resume(schedule: Schedule, now: int) -> Schedule:
-    """Start runs again, from the next tick on: those during the pause are not made up."""
+    """Return the schedule resumed from its next tick on. The ticks during the pause are not made up for."""
     return schedule._replace(paused_at=None, paused_by=None).settled(now) if schedule.paused_at else schedule
 
 
 def settle(schedule: Schedule, now: int) -> tuple[Schedule, int | None]:
-    """The schedule with its ticks until now dealt with, and the one to start; None if there is none.
+    """Return the schedule with its ticks up to now accounted for, and the tick to start; None if none is due.
 
-    Of those that nobody could start, the newest starts late; the others are missed.
+    If several ticks have passed, the latest starts late, and the others count as missed.
     """
     if schedule.next_at is None or schedule.next_at > now:
         return schedule, None
     timing = schedule.timing
     tick = timing.newest(schedule.settled_at, now)
-    if tick is None:  # zones change their laws
+    if tick is None:  # The zone's rules may have changed since `next_at` was computed.
         return schedule.settled(now), None
     missed = timing.passed(schedule.settled_at, tick, MISSED)
     return schedule._replace(missed=schedule.missed + missed).settled(now), tick

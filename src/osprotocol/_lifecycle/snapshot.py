@@ -1,4 +1,8 @@
-"""A run's and a request's stored state as the shapes that go out."""
+"""Converts the stored state of runs and requests to the public models `RunSnapshot` and `Request`.
+
+A stored row may be damaged. Functions with `reads_stored` then raise `CorruptDatabaseError`, and callers can fall back
+on `damaged_run` and `damaged_request`, so that one bad row does not break a whole list.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +49,7 @@ def _moment(instant: int | None) -> datetime | None:
 
 @reads_stored
 def waiting_on(state: RunState) -> tuple[Waiting, ...]:
-    """Why the run does not move by itself, oldest first."""
+    """Return the open requests and the pause for which a run is waiting, oldest first."""
     if state.is_final:
         return ()
     waits = [
@@ -77,6 +81,7 @@ def waiting_on(state: RunState) -> tuple[Waiting, ...]:
 
 
 def _names(text: str) -> tuple[str, ...]:
+    """Return the names in a stored JSON list, and raise `TypeError` if the list is damaged."""
     names = decode(text)
     if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
         raise TypeError("names of people")
@@ -84,7 +89,7 @@ def _names(text: str) -> tuple[str, ...]:
 
 
 def readable_moment(instant: Any) -> datetime:
-    """An instant; the beginning of time where that is damaged."""
+    """Return a stored instant as a datetime, or the start of 1970 if the value is damaged."""
     try:
         return to_datetime(instant)
     except (TypeError, ValueError, ArithmeticError):
@@ -92,20 +97,27 @@ def readable_moment(instant: Any) -> datetime:
 
 
 def progress_of(state: RunState) -> ExecutionProgress:
-    """How far the run says it is. During a rollback, its own message is out of date."""
+    """Return the progress that a run has reported. During a rollback, a fixed text replaces its stale message."""
     message = ROLLBACK_PROGRESS if state.saga == "undoing" else state.progress_message
     return ExecutionProgress(current=state.progress_current, total=state.progress_total, message=message)
 
 
 @reads_stored
 def snapshot_of(
-    state: RunState, *, worker: str | None = None, stuck: str | None = None, below: tuple[Waiting, ...] = ()
+    state: RunState, *, worker: str | None = None, stuck: str | None = None, child_waits: tuple[Waiting, ...] = ()
 ) -> RunSnapshot:
-    """The run as it looks from outside; `below` is what its children wait for."""
+    """Return the public view of a run.
+
+    Args:
+        state: the run.
+        worker: the worker that executes the run, as it is shown.
+        stuck: why the run cannot continue, if the caller has found a reason.
+        child_waits: what its descendants are waiting for.
+    """
     error, origin = decode(state.error), decode(state.origin)
-    spent = account_of(state)
+    account = account_of(state)
     labels = RunLabels(decode(state.labels))
-    passes, left = (None, None) if state.is_final else (timeout_at(state), timeout_left(state))
+    times_out_at, left_us = (None, None) if state.is_final else (timeout_at(state), timeout_left(state))
     return RunSnapshot(
         id=state.id,
         workflow=state.workflow,
@@ -116,7 +128,7 @@ def snapshot_of(
         attempt=state.attempt,
         event=state.event,
         chapter_event=state.chapter,
-        waiting_on=(*waiting_on(state), *below),
+        waiting_on=(*waiting_on(state), *child_waits),
         cancelling=state.cancel != "none",
         cancel_reason=state.cancel_reason,
         cancelled_by=state.cancel_by,
@@ -129,9 +141,9 @@ def snapshot_of(
         successor=state.successor or None,
         queue=state.queue,
         worker=worker,
-        timeout_at=_moment(passes),
-        timeout_left_ms=None if left is None else left // 1_000,
-        spending=None if spent.is_empty else Spending(**spent._asdict()),
+        timeout_at=_moment(times_out_at),
+        timeout_left_ms=None if left_us is None else left_us // 1_000,
+        spending=None if account.is_empty else Spending(**account._asdict()),
         stuck=stuck,
         retrying=None if state.retrying is None else retrying_of(state),
         created_at=to_datetime(state.created_at),
@@ -145,10 +157,10 @@ def snapshot_of(
 
 @reads_stored
 def retrying_of(state: RunState) -> Retrying | None:
-    """The last failed try of a run that retries. A paused run does not."""
-    if state.pause_at is not None or (found := retry_of(state)) is None:
+    """Return the public view of a run's last failed try; None if the run is not retrying, or is paused."""
+    if state.pause_at is not None or (current := retry_of(state)) is None:
         return None
-    since, failed = found
+    since, failed = current
     error = failed.data["error"]
     return Retrying(
         step=failed.step,
@@ -160,16 +172,16 @@ def retrying_of(state: RunState) -> Retrying | None:
 
 
 def reason_in(run_id: str, workflow: str, error: str | None) -> Reason:
-    """Why a run failed, from the stored error; damage is a reason too."""
+    """Return why a run failed, from its stored error. If that is damaged, the reason says so."""
     try:
-        told = decode(error)
-        return reason_of(run_id, workflow, told["type"], told["message"])
+        fields = decode(error)
+        return reason_of(run_id, workflow, fields["type"], fields["message"])
     except (CorruptDatabaseError, LookupError, TypeError, AttributeError):
         return reason_of(run_id, workflow, "", DAMAGED)
 
 
 def damaged_run(state: RunState) -> RunSnapshot:
-    """What there is to see of a run whose record is damaged."""
+    """Return a snapshot with the few fields that can still be shown of a run whose row is damaged."""
     status: Any = state.status
     event: Any = state.event
     return RunSnapshot(
@@ -185,7 +197,7 @@ def damaged_run(state: RunState) -> RunSnapshot:
 
 
 def damaged_request(state: RequestState, run_id: str, workflow: str) -> Request:
-    """What there is to see of a request whose record is damaged."""
+    """Return a `Request` with the few fields that can still be shown of a request whose row is damaged."""
     return Request(
         id=state.id,
         run_id=run_id,
@@ -201,7 +213,7 @@ def damaged_request(state: RequestState, run_id: str, workflow: str) -> Request:
 
 @reads_stored
 def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
-    """The request as it looks from outside."""
+    """Return the public view of a request. For an edited approval, `payload` is the edit."""
     answer, large = preview(state.answer)
     rules, is_edited = parse_rules(state.rules), is_changed(state)
     request = Request(
@@ -222,7 +234,7 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
         started_by=rules.starters,
         escalate_to=() if rules.escalated else rules.escalate_to,
         escalates_at=None if rules.escalated else _moment(rules.escalate_at),
-        delegations=tuple(Delegation(**one._asdict()) for one in rules.handed) if rules.handed else (),
+        delegations=tuple(Delegation(**delegation._asdict()) for delegation in rules.handed) if rules.handed else (),
         required_approvals=required_approvals_of(state),
         reject_threshold=state.threshold,
         auto_approve_on_timeout=bool(state.auto_approve),
@@ -240,7 +252,7 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
 
 
 def _with_private_facts(request: Request, state: RequestState) -> Request:
-    """Give a new request what its fields do not say."""
+    """Return a new `Request` with its private attributes set: type metadata, and whether it is an interrupt."""
     if state.kind == "approval" and state.schema is not None:
         request._editable_annex = metadata_of(payload_of(state))
     for text in (state.payload, state.answer):

@@ -1,4 +1,8 @@
-"""When a schedule's rule is due."""
+"""Validates the rule of a schedule, and computes its *ticks*: the instants at which it is due.
+
+A rule is five cron fields, a name such as ``@daily``, or an interval, which is stored as ``every N`` with a number of
+seconds. The library `cronsim` evaluates cron fields. Instants are microseconds since 1970.
+"""
 
 from __future__ import annotations
 
@@ -27,14 +31,15 @@ _NAMED = {
 _EVERY = "every "
 _FIELDS = 5
 _LOOK_BACK_US = 60 * US_PER_S
+"""The first window in which `Rule.newest` searches."""
 
 
 class Rule(NamedTuple):
-    """A rule with what it counts by.
+    """A schedule's rule, with what is needed to compute its ticks.
 
     Attributes:
-        text: five cron fields, ``@daily`` and its like, or ``every N`` with a number of seconds.
-        zone: IANA name of the time zone of the fields.
+        text: five cron fields, a name such as ``@daily``, or ``every N`` with a number of seconds.
+        zone: the IANA name of the time zone in which cron fields are read.
         since: the instant from which ``every`` counts.
     """
 
@@ -43,50 +48,52 @@ class Rule(NamedTuple):
     since: int
 
     def after(self, instant: int) -> Iterator[int]:
-        """Every instant after the given one at which it is due."""
+        """Yield the ticks after an instant, in order. There is usually no end."""
         if self.text.startswith(_EVERY):
-            length = int(self.text.removeprefix(_EVERY)) * US_PER_S
-            tick = self.since + max(0, (instant - self.since) // length + 1) * length
+            interval_us = int(self.text.removeprefix(_EVERY)) * US_PER_S
+            tick = self.since + max(0, (instant - self.since) // interval_us + 1) * interval_us
             while True:
                 yield tick
-                tick += length
-        from cronsim import CronSim  # only a process that has schedules pays for it
+                tick += interval_us
+        from cronsim import CronSim  # Imported here, so that only processes with schedules pay for it.
 
         last = instant
         for moment in CronSim(_NAMED.get(self.text, self.text), to_datetime(instant).astimezone(zone_named(self.zone))):
             tick = from_datetime(moment)
-            if tick > last:  # where an hour comes twice, it may name what is past
+            if tick > last:  # When the clocks go back and an hour repeats, cronsim may return an instant in the past.
                 yield tick
                 last = tick
 
     def next(self, instant: int) -> int | None:
-        """The first time after an instant; None if there is none."""
+        """Return the first tick after an instant; None if there is none."""
         return next(self.after(instant), None)
 
     def newest(self, after: int, until: int) -> int | None:
-        """The last time between two instants; None if there is none."""
-        back = _LOOK_BACK_US
+        """Return the last tick that is later than `after` and no later than `until`; None if there is none."""
+        # Search backward in a window that doubles, so that a long gap does not require listing all its ticks.
+        window_us = _LOOK_BACK_US
         while True:
-            start = max(after, until - back)
-            found = list(takewhile(lambda tick: tick <= until, self.after(start)))
-            if found or start == after:
-                return found[-1] if found else None
-            back *= 2
+            start = max(after, until - window_us)
+            ticks = list(takewhile(lambda tick: tick <= until, self.after(start)))
+            if ticks or start == after:
+                return ticks[-1] if ticks else None
+            window_us *= 2
 
-    def passed(self, after: int, before: int, most: int) -> int:
-        """How often it is due between two instants, neither of them included, as far as `most`."""
-        return sum(1 for _ in islice(takewhile(lambda tick: tick < before, self.after(after)), most))
+    def passed(self, after: int, before: int, limit: int) -> int:
+        """Return the number of ticks strictly between two instants, counting no further than `limit`."""
+        return sum(1 for _ in islice(takewhile(lambda tick: tick < before, self.after(after)), limit))
 
 
 @lru_cache(maxsize=64)
 def zone_named(name: str) -> ZoneInfo:
-    """The time zone of a name, in any letter case.
+    """Return the time zone with a name, in any letter case.
 
     Raises:
-        InvalidOptionError: this machine does not know it.
+        InvalidOptionError: this machine does not know the zone.
     """
     try:
-        # Not only after a failure: macOS finds "europe/berlin", and the workers of a schedule may be on Linux.
+        # Always look up the proper spelling, not only after a failure: macOS also finds "europe/berlin", but the
+        # workers of a schedule may be on Linux.
         return ZoneInfo(name if name == "UTC" else _zone_by_lower_name().get(name.strip().lower(), name))
     except (KeyError, ValueError, OSError):
         advice = "use a name such as 'Europe/Berlin', or upgrade the package tzdata"
@@ -99,7 +106,7 @@ def _zone_by_lower_name() -> dict[str, str]:
 
 
 def zone_for_display(name: str) -> tzinfo:
-    """The time zone in which to show a schedule's ticks: its own, or UTC on a machine that does not know it."""
+    """Return the time zone in which to show a schedule's ticks: its own, or UTC if this machine lacks that zone."""
     try:
         return zone_named(name)
     except InvalidOptionError:
@@ -107,10 +114,10 @@ def zone_for_display(name: str) -> tzinfo:
 
 
 def rule_text(rule: str | timedelta) -> str:
-    """A rule as it is stored: an interval is ``every N``.
+    """Return a rule as text: a timedelta becomes ``every N``, and a string is returned unchanged.
 
     Raises:
-        InvalidOptionError: an interval is not whole seconds.
+        InvalidOptionError: an interval is not a whole number of seconds, or is shorter than one.
     """
     if not isinstance(rule, timedelta):
         return rule
@@ -120,7 +127,7 @@ def rule_text(rule: str | timedelta) -> str:
 
 
 def _plain_rule(text: str) -> str:
-    """A rule in the spelling that is stored, which the workers of earlier releases read too."""
+    """Return a rule in its stored spelling, which earlier releases can read: ``every 1800`` for ``@every 30m``."""
     word, _, rest = text.partition(" ")
     if word.lower() not in ("every", "@every"):
         return text.lower() if text.startswith("@") else plain_fields(text)
@@ -133,10 +140,10 @@ def _plain_rule(text: str) -> str:
 
 
 def check_rule(text: str, zone: str, now: int) -> Rule:
-    """A rule that will be due some time.
+    """Validate a rule and its zone, and return them in their stored spelling. An interval counts from `now`.
 
     Raises:
-        InvalidOptionError: it is none, its time zone is unknown, or it is never due.
+        InvalidOptionError: the text is not a rule, the time zone is unknown, or the rule is never due.
     """
     from cronsim import CronSimError
 
@@ -146,22 +153,24 @@ def check_rule(text: str, zone: str, now: int) -> Rule:
         if not int(text.removeprefix(_EVERY)):
             raise InvalidOptionError("rule", "the shortest rule is 'every 1', once a second")
         return Rule(text, zone, now)
-    fields = len(_NAMED.get(text, text).split())
-    if fields == _FIELDS + 1:
+    field_count = len(_NAMED.get(text, text).split())
+    if field_count == _FIELDS + 1:
         raise InvalidOptionError(
             "rule", f"{text!r} has six fields, but cron rules have five; for seconds, use a timedelta or 'every 30'"
         )
     rule = Rule(text, zone, now)
     try:
-        if fields == _FIELDS and rule.next(now) is not None:
+        if field_count == _FIELDS and rule.next(now) is not None:
             return rule
     except CronSimError as error:
         raise InvalidOptionError("rule", f"{text!r} is not a cron rule: {error}") from None
-    problem = "never matches a date" if fields == _FIELDS else "must have five cron fields, such as '0 9 * * MON-FRI'"
+    problem = (
+        "never matches a date" if field_count == _FIELDS else "must have five cron fields, such as '0 9 * * MON-FRI'"
+    )
     raise InvalidOptionError("rule", f"{text!r} {problem}")
 
 
 def ticks_between(rule: Rule, start: datetime, end: datetime) -> Iterator[int]:
-    """Every time from one moment to another, both included."""
+    """Return an iterator over the ticks from `start` to `end`, both included."""
     until = from_datetime(end)
     return takewhile(lambda tick: tick <= until, rule.after(from_datetime(start) - 1))

@@ -1,4 +1,9 @@
-"""Follows the undos of a run through its events, for its log and its views. A replay does not use this. Pure."""
+"""Tracks the undos of a run's sagas through its events, for the run's log and its views.
+
+An *undo* is a step that a saga block registers, and that its rollback executes. It is *owed* from its registration
+until it has run, or until the outermost block has completed. The views use this module to mark steps as undos or as
+rolled back, and to report undos that were skipped. Replay does not use it. `saga_records.py` describes the events.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +17,12 @@ from osprotocol._lifecycle.state import Event
 from osprotocol._values.json import decode_or
 
 ROLLBACK_EDGES: Final = (saga_records.ROLLING_BACK, saga_records.ROLLED_BACK)
-"""The only events that `is_undo` and `is_rolled_back` need."""
+"""The only event types that `Undos.is_undo` and `Undos.is_rolled_back` need to have read."""
 _WITH_DATA: Final = (saga_records.UNDO_REGISTERED, saga_records.ROLLED_BACK)
 
 
 class Undo(NamedTuple):
-    """An undo, with the event number and the position of its registration."""
+    """A registered undo: the event number and the position of its registration, and the name of its step."""
 
     number: int
     position: str
@@ -25,10 +30,12 @@ class Undo(NamedTuple):
 
 
 class Undos:
-    """Reads the events of one chapter, in order. It tolerates gaps, since some views read only a part.
+    """The state of a run's undos, built by reading the events of one chapter in order.
+
+    Events may be missing, since some views read only a part of the journal.
 
     Attributes:
-        completed: the positions of the outermost blocks that have ended normally, and had undos.
+        completed: the positions of the outermost blocks that have ended normally and had undos, as an ordered set.
     """
 
     def __init__(self) -> None:
@@ -45,21 +52,26 @@ class Undos:
         """Return whether a position is in a block whose rollback has begun, or in that rollback."""
         if not self._rolled_back_branches:
             return False
-        return any(_branch_of(at) in self._rolled_back_branches for at in (position, *groups_around(position)))
+        return any(
+            _branch_of(enclosing) in self._rolled_back_branches for enclosing in (position, *groups_around(position))
+        )
 
     def read_stored(self, event: Event) -> list[Undo]:
-        """As `read`, for a record of the journal."""
+        """Apply a stored `Event`, and return what `read` returns for it."""
         data = decode_or(event.value, dict, {}) if event.type in _WITH_DATA else {}
         return self.read(event.number, event.type, event.position or "", event.name or "", data)
 
     def read(self, number: int, type: str, position: str, name: str, data: Mapping[str, Any]) -> list[Undo]:
-        """Apply an event. Return the undos that count as skipped from then on, in the order of a rollback."""
+        """Apply an event, and return the undos that it shows to be skipped, in the order of a rollback.
+
+        Those are the undos that a person has skipped in a rollback, or all that are still owed when the run ends.
+        """
         match type:
             case "step.completed" if self.is_undo(position):
                 _take_newest(self._owed_by_block.get(group_of(position), []), name)
             case saga_records.STARTED:
                 self._owed_by_block[position] = []
-                self.completed.pop(position, None)  # a retry has begun it again
+                self.completed.pop(position, None)  # A retry has begun the block again.
             case saga_records.UNDO_REGISTERED:
                 self._owed_by_block.setdefault(str(data.get("saga")), []).append(Undo(number, position, name))
             case saga_records.COMPLETED:
@@ -75,6 +87,7 @@ class Undos:
         return []
 
     def _hand_outward(self, block: str) -> None:
+        """Move the undos of a completed block to the block around it, whose rollback would run them too."""
         undos = self._owed_by_block.pop(block, [])
         outer = next((group for group in groups_around(block) if group in self._owed_by_block), None)
         if outer is not None:
@@ -84,9 +97,10 @@ class Undos:
 
     def _begin_rollback(self, branch: str) -> None:
         block, _, number = branch.rpartition(".")
+        # Inner blocks add their undos when they complete, so restore the order of registration.
         self._owed_by_block.get(block, []).sort()
         self._active_rollbacks.add(branch)
-        with suppress(ValueError):  # the record is damaged
+        with suppress(ValueError):  # The position may be damaged. The block's body is the branch before its rollback.
             self._rolled_back_branches |= {branch, f"{block}.{int(number) - 1}"}
 
     def _end_rollback(self, position: str, skipped_names: Iterable[str]) -> list[Undo]:
@@ -101,6 +115,7 @@ def _branch_of(position: str) -> str:
 
 
 def _take_newest(undos: list[Undo], name: str) -> Undo | None:
+    """Remove and return the last undo with this name; None if there is none."""
     for index in reversed(range(len(undos))):
         if undos[index].name == name:
             return undos.pop(index)

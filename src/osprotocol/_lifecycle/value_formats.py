@@ -1,4 +1,8 @@
-"""Which format a run needs for a value, so that no older worker reads it as something else."""
+"""Decides which journal format a stored value requires, so that no older worker reads it as something else.
+
+A value's type metadata says what its JSON cannot, such as which member of a union it is. Older releases ignore parts of
+that metadata, and would then load a different value. `formats.py` explains how a format keeps their workers away.
+"""
 
 from __future__ import annotations
 
@@ -16,11 +20,16 @@ from osprotocol._values.type_metadata import PROVENANCE, notes_in
 
 
 def format_of(data: str | bytes, schema: str | None = None) -> int:
-    """Return the format for a stored value. A message or an answer comes with the JSON Schema of its receiver."""
-    with suppress(ValueError, TypeError, AttributeError):  # whoever loads the value reports a damaged annex
+    """Return the lowest format whose workers read a stored value correctly.
+
+    For a message or an answer, pass the JSON Schema of its receiver as `schema`.
+    """
+    with suppress(ValueError, TypeError, AttributeError):  # Damaged metadata is reported by whoever loads the value.
         notes = notes_in(data)
-        written = Provenance(*notes.pop(PROVENANCE, ()))
-        if written.is_needed or (written.layout and schema and _has_lookalikes(schema)):
+        provenance = Provenance(*notes.pop(PROVENANCE, ()))
+        # The metadata names the value's classes, and without it a reader would or might choose another member of a
+        # union.
+        if provenance.is_needed or (provenance.layout and schema and _has_lookalikes(schema)):
             return SAFE_RECOVERY
         if notes and is_too_new_for_0_3(notes):
             return SAFE_RECOVERY
@@ -31,20 +40,32 @@ def format_of(data: str | bytes, schema: str | None = None) -> int:
 
 @lru_cache(maxsize=256)
 def _has_lookalikes(schema: str) -> bool:
-    """Return whether a member of a union has all the fields of a later one, so that pydantic would prefer it."""
+    """Return whether a union in the schema has a member that accepts the JSON of a later member.
+
+    For example, in ``Refund | Charge``, ``Refund`` may have all the fields of ``Charge`` and require no others.
+    Pydantic would then read a ``Charge`` as a ``Refund``. A wrong yes only keeps older workers from the run.
+    """
     root = decode(schema)
-    by_ref = {f"#/$defs/{name}": one for name, one in root.get("$defs", {}).items()}
+    definition_by_ref = {f"#/$defs/{name}": definition for name, definition in root.get("$defs", {}).items()}
     for union in _under("anyOf", root):
-        for first, later in combinations([by_ref.get(ref, {}) for ref in dict.fromkeys(_under("$ref", union))], 2):
-            own, given = first.get("properties", {}), later.get("properties")
-            if given is not None and set(first.get("required", ())) <= given.keys() <= own.keys():
-                constants = [name for name in given if "const" in own[name] and "const" in given[name]]
-                if all(own[name]["const"] == given[name]["const"] for name in constants):
+        for first, later in combinations(
+            [definition_by_ref.get(ref, {}) for ref in dict.fromkeys(_under("$ref", union))], 2
+        ):
+            first_fields, later_fields = first.get("properties", {}), later.get("properties")
+            if (
+                later_fields is not None
+                and set(first.get("required", ())) <= later_fields.keys() <= first_fields.keys()
+            ):
+                constants = [
+                    name for name in later_fields if "const" in first_fields[name] and "const" in later_fields[name]
+                ]
+                if all(first_fields[name]["const"] == later_fields[name]["const"] for name in constants):
                     return True
     return False
 
 
 def _under(key: str, part: Any) -> Iterator[Any]:
+    """Yield every value that is stored under `key`, at any depth of some JSON data."""
     if isinstance(part, dict) and key in part:
         yield part[key]
     for inner in part.values() if isinstance(part, dict) else part if isinstance(part, list) else ():

@@ -283,7 +283,7 @@ def _has_voted(transition: Transition, request: RequestState, person: str, comma
 
 
 def _edit_payload(transition: Transition, request: RequestState, command: Vote, value: str) -> RequestState:
-    """Replace the payload under approval; all further votes are on the new one."""
+    """Return the approval with an edited payload. Earlier votes are dropped, and later votes are on the edit."""
     if not request.is_open:
         voters = [response["by"] for response in decode(request.responses)]
         raise RequestClosedError(transition.state.id, request.id, request.status, decided_by(request.status, voters))
@@ -326,7 +326,8 @@ def respond(transition: Transition, command: Respond) -> None:
     _close_with_answer(transition, request, _response_record(transition, slot, command.by, None, None), answer, {})
     if spending.is_for_budget(request):
         spending.raise_budget(transition, request, decode(command.answer))
-    # The person accepts that a changed call matches its record. With "alike", that covers all calls with the same edit.
+    # The person accepts a record for a call that has changed. With "alike", that covers all calls that the same edit of
+    # the code has changed.
     if request.kind == "attention" and _action(decode(command.answer)) == "accept":
         payload = decode(request.payload)
         call, decoded_answer = payload["accept"], decode(command.answer)

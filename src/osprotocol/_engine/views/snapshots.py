@@ -117,7 +117,7 @@ def snapshot_in(reader: Reader, state: RunState) -> RunSnapshot:
             state,
             worker=_worker_name(reader, state.owner),
             stuck=_stuck(reader, state) or describe_outlasting_threads(reader, limit_waits),
-            below=(*waiting_below(reader, state), *waiting_for_slot(reader, state), *map(wire_wait, limit_waits)),
+            child_waits=(*waiting_below(reader, state), *waiting_for_slot(reader, state), *map(wire_wait, limit_waits)),
         )
     except CorruptDatabaseError:
         return damaged_run(state)
