@@ -1,6 +1,11 @@
-"""Checks values against a JSON Schema, for processes that do not have the type and for requests that have none.
+"""Checks JSON values against a JSON Schema, for processes that lack the Python type and for requests without one.
 
-`jsonschema_rs` does the checking. It is imported on first use and never fetches a reference.
+An answer is usually checked by a client or a server that has only the stored schema. If the schema comes from a type,
+the check is loosened to accept whatever pydantic would convert, and the worker's type has the last word. Schemas and
+values come from users, so the work is estimated first (`schema_graph.py`), and a check that would take too long is not
+made. A *part* of a value is any item or field at any depth, or the value itself.
+
+`jsonschema_rs` does the checking. It is imported on first use, and never fetches a reference.
 """
 
 from __future__ import annotations
@@ -30,25 +35,34 @@ if TYPE_CHECKING:
     from jsonschema_rs import Validator
 
 FROM_TYPE: Final = "x-fromType"
-"""Marks the stored schema of a request whose answer a Python type will read. People are not shown it."""
+"""The keyword that marks a stored schema whose values a Python type will read. It is hidden from people."""
 
 _ANNOTATIONS: Final = (
     *("title", "description", "examples", "deprecated", "readOnly", "writeOnly", "format", "$comment"),
     *("contentEncoding", "contentMediaType", "contentSchema", "$id", "id", "$anchor", "$vocabulary"),
 )
+"""The keywords that are removed before compiling, because they are not checked."""
 _DRAFTS: Final = ("draft-04", "draft-06", "draft-07", "draft/2019-09", "draft/2020-12")
 _TIMES: Final = ("date-time", "date", "time", "duration")
 _WORK: Final = 5_000_000
-"""How often a subschema may be applied to a part of a value, beyond `_WORK_PER_PART` times for each part."""
+"""The most applications of a subschema to a part of a value in one check, plus `_WORK_PER_PART` for each part."""
 _WORK_PER_PART: Final = 32
 _WORK_TO_EXPLAIN: Final = 100_000
-"""The same for naming what is wrong, which is much slower than finding that something is."""
+"""The limit on the work of listing what is wrong, which is much slower than finding that something is."""
 _MOST_COUNTED: Final = 1_000
+"""The most problems that are collected for one value."""
 _MOST_REPAIRS: Final = 20
+"""The most attempts to compile a schema, each of which removes one invalid keyword."""
 
 
 class _Compiled(NamedTuple):
-    """A schema that is ready for use. `problems` are the keywords that had to be left out."""
+    """A compiled schema.
+
+    Attributes:
+        validator: None if the schema could not be repaired.
+        workload: estimates the cost of a check.
+        problems: the invalid keywords that had to be left out.
+    """
 
     validator: Validator | None
     workload: Workload
@@ -56,17 +70,21 @@ class _Compiled(NamedTuple):
 
 
 def from_type(schema: dict[str, Any]) -> dict[str, Any]:
-    """The schema of a type, marked as such."""
+    """Return the schema of a Python type with the `FROM_TYPE` mark."""
     return {**schema, FROM_TYPE: True}
 
 
 def as_shown(schema: Any) -> Any:
-    """A stored schema without that mark."""
+    """Return a stored schema without the `FROM_TYPE` mark."""
     return {key: value for key, value in schema.items() if key != FROM_TYPE} if isinstance(schema, dict) else schema
 
 
 def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHOLE) -> Problems:
-    """What of a JSON value does not fit, as `shortened` (path, message) pairs; empty when it fits."""
+    """Return what is wrong with a JSON value, as a `shortened` tuple of (path, message) pairs; empty if it fits.
+
+    A schema with the `FROM_TYPE` mark is always checked with `Strictness.TYPE`. A value that is too costly to check is
+    a problem only under `Strictness.WHOLE`; otherwise it passes.
+    """
     if schema is False:
         return (("$", "is not allowed"),)
     if not isinstance(schema, dict) or not schema.keys() - {FROM_TYPE}:
@@ -74,29 +92,31 @@ def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHO
     strictness = Strictness.TYPE if schema.get(FROM_TYPE) is True else strictness
     validator, workload, _ = _compile(to_json(schema), strictness is Strictness.TYPE)
     if validator is None:
-        return ()  # only a release can have stored such a schema, and it did not check this either
+        return ()  # Only an earlier release can have stored such a schema, and it did not check values either.
     sizes = sizes_by_depth(value)
     counts = [workload.at_depth(depth) for depth in range(len(sizes))]
-    is_final = strictness is Strictness.WHOLE
+    # Multiplying a tuple by this flag keeps its problem only for the strictest check.
+    is_strict = strictness is Strictness.WHOLE
     if _total(counts, sizes) > _WORK + _WORK_PER_PART * sum(sizes):
-        return (("$", "takes too long to check against its schema; make the value or the schema simpler"),) * is_final
+        return (("$", "takes too long to check against its schema; make the value or the schema simpler"),) * is_strict
     if validator.is_valid(value):
         return ()
     can_explain = _can_explain(workload, sizes)
     if not can_explain and strictness is Strictness.SHAPE:
-        return ()  # releases have accepted such a payload, and their runs check it again on replay
-    # The validator builds all errors before it yields one. If a column is wrong, the first rows say enough.
-    sampled = _problems_in_sample(value, validator, workload, strictness)
-    if len(sampled) > MAX_LISTED or (sampled and not can_explain):
-        return shortened(sampled, is_complete=False)
+        return ()  # Earlier releases have accepted such payloads, and their runs check them again on replay.
+    # The validator builds all errors before it yields one. So try a sample first: if every row of a long list has the
+    # same mistake, the first rows show it.
+    sample_problems = _problems_in_sample(value, validator, workload, strictness)
+    if len(sample_problems) > MAX_LISTED or (sample_problems and not can_explain):
+        return shortened(sample_problems, is_complete=False)
     if not can_explain:
-        return (("$", "does not fit its schema, and is too large to say where"),) * is_final
-    found = list(islice(problems_from(validator.iter_errors(value), strictness), _MOST_COUNTED))
-    return shortened(list(dict.fromkeys(found)), is_complete=len(found) < _MOST_COUNTED)
+        return (("$", "does not fit its schema, and is too large to say where"),) * is_strict
+    problems = list(islice(problems_from(validator.iter_errors(value), strictness), _MOST_COUNTED))
+    return shortened(list(dict.fromkeys(problems)), is_complete=len(problems) < _MOST_COUNTED)
 
 
 def _problems_in_sample(value: Any, validator: Validator, workload: Workload, strictness: Strictness) -> Problems:
-    """Return the problems in the first items of a value's long lists and objects; none if it has no long ones."""
+    """Return the problems in the first items of a value's long lists and objects; empty if it has no long ones."""
     sample = Sample(value, SAMPLE_LENGTH)
     if not sample.cut_paths or not _can_explain(workload, sizes_by_depth(sample.value)):
         return ()
@@ -105,17 +125,19 @@ def _problems_in_sample(value: Any, validator: Validator, workload: Workload, st
 
 
 def _can_explain(workload: Workload, sizes: list[int]) -> bool:
+    """Return whether listing the errors is cheap enough for a value with these `sizes_by_depth`."""
     counts = [workload.at_depth(depth) for depth in range(len(sizes))]
-    # Each error holds a copy of its part, with everything inside it.
+    # Each error holds a copy of its part with everything inside it, so each depth also counts the parts below it.
     return _total(counts, list(accumulate(reversed(sizes)))[::-1]) <= _WORK_TO_EXPLAIN
 
 
 def _total(counts: list[float], sizes: list[int]) -> float:
+    """Return the estimated work: at each depth, the subschemas that apply to a part, times the number of parts."""
     return sum(count * size for count, size in zip(counts, sizes, strict=True))
 
 
 def problems_of(schema: Any) -> Problems:
-    """What keeps a JSON Schema from being enforced, as (path, message) pairs."""
+    """Return what is wrong with a JSON Schema itself, as (path, message) pairs; empty if it can be enforced."""
     if isinstance(schema, bool):
         return ()
     if not isinstance(schema, dict):
@@ -125,22 +147,28 @@ def problems_of(schema: Any) -> Problems:
 
 @lru_cache(maxsize=128)
 def _compile(text: bytes, is_from_type: bool) -> _Compiled:
+    """Compile the JSON of a schema, leaving out the keywords that are invalid or refer outside the schema.
+
+    With `is_from_type`, the schema is loosened to what pydantic accepts.
+    """
     import jsonschema_rs
 
     root: Subschema = from_json(text)
     draft, problems = root.get("$schema"), list[tuple[str, str]]()
-    found, is_marked = subschemas(root), root.get(FROM_TYPE) is True
-    for path, schema in found:
+    all_subschemas, is_marked = subschemas(root), root.get(FROM_TYPE) is True
+    for path, schema in all_subschemas:
         problems += _drop_foreign_references(schema, root, path)
-    for _, schema in found:
+    for _, schema in all_subschemas:
         schema.pop(TYPE_FORMAT, None)
-        # Only the marked schema of a type also says which parts the type reads in a way of its own.
+        # Check formats only in a schema with the mark, since only that also says which parts the type converts in its
+        # own way.
         if is_marked and isinstance(name := schema.get("format"), str) and name in FORMATS:
             schema[TYPE_FORMAT] = name
         if is_from_type:
             _loosen(schema)
         _adapt(schema)
-    if isinstance(draft, str) and (name := next((one for one in _DRAFTS if one in draft), None)):
+    # `_adapt` has removed "$schema". Restore a known draft, in its official spelling.
+    if isinstance(draft, str) and (name := next((draft_name for draft_name in _DRAFTS if draft_name in draft), None)):
         root["$schema"] = f"{'https' if '/' in name else 'http'}://json-schema.org/{name}/schema"
     for _ in range(_MOST_REPAIRS):
         try:
@@ -153,9 +181,9 @@ def _compile(text: bytes, is_from_type: bool) -> _Compiled:
                 mask="it",
             )
         except jsonschema_rs.ValidationError as error:
-            steps = _drop(root, error.instance_path)
-            problems.append((path_of(tuple(steps)), f"is not valid: {error.message}"))
-            if not steps:
+            dropped_path = _drop(root, error.instance_path)
+            problems.append((path_of(tuple(dropped_path)), f"is not valid: {error.message}"))
+            if not dropped_path:
                 break
         except ValueError as error:
             problems.append(("$", f"is not valid: {error}"))
@@ -166,6 +194,7 @@ def _compile(text: bytes, is_from_type: bool) -> _Compiled:
 
 
 def _drop_foreign_references(schema: Subschema, root: Subschema, path: str) -> list[tuple[str, str]]:
+    """Remove dynamic references, and a ``$ref`` that does not point into `root`. Return a problem for each."""
     keywords: list[str] = [keyword for keyword in ("$dynamicRef", "$recursiveRef") if keyword in schema]
     if "$ref" in schema and not isinstance(resolve(schema["$ref"], root), dict | bool):
         keywords.append("$ref")
@@ -177,18 +206,18 @@ def _drop_foreign_references(schema: Subschema, root: Subschema, path: str) -> l
 
 
 def _drop(root: Subschema, steps: list[str | int]) -> list[str | int]:
-    """Remove the innermost keyword or field on a path, and return the path to it."""
-    holder: Any = root
-    last, length = root, 0
+    """Remove the innermost keyword or field on a path into the schema, and return its path; empty if there is none."""
+    node: Any = root
+    innermost_dict, length = root, 0
     for count, step in enumerate(steps, 1):
-        if isinstance(holder, dict) and str(step) in holder:
-            last, length, holder = holder, count, holder[str(step)]
-        elif isinstance(holder, list) and isinstance(step, int) and step < len(holder):
-            holder = holder[step]
+        if isinstance(node, dict) and str(step) in node:
+            innermost_dict, length, node = node, count, node[str(step)]
+        elif isinstance(node, list) and isinstance(step, int) and step < len(node):
+            node = node[step]
         else:
             break
     if length:
-        del last[str(steps[length - 1])]
+        del innermost_dict[str(steps[length - 1])]
     return steps[:length]
 
 
@@ -198,36 +227,41 @@ def _loosen(schema: Subschema) -> None:
         for keyword in schema.keys() - {"$defs"}:
             del schema[keyword]
     if schema.get("uniqueItems") is True:
-        schema.pop("maxItems", None)  # a set drops duplicates before it counts
+        schema.pop("maxItems", None)  # A set drops duplicates before pydantic counts its items.
     variants = schema.get("anyOf")
-    if isinstance(variants, list) and any(isinstance(one, dict) and DECIMAL in one for one in variants):
+    if isinstance(variants, list) and any(isinstance(variant, dict) and DECIMAL in variant for variant in variants):
         schema.setdefault("pattern", DECIMAL_PATTERN)
     if schema.get("format") in _TIMES and schema.get("type") == "string":
         schema.setdefault("anyOf", [{"type": schema.pop("type")}, {"type": "number"}])
     if schema.get("format") in ("binary", "base64url", "base64"):
-        schema.pop("minLength", None)  # these count bytes
+        schema.pop("minLength", None)  # For binary data, these limits count bytes, not characters.
         schema.pop("maxLength", None)
 
 
 def _adapt(schema: Subschema) -> None:
-    """Keep only what asserts something, and give fields their other names."""
+    """Prepare a subschema for the validator, in place.
+
+    Annotations are removed, ``pattern`` is replaced by a keyword with bounded work, and each field also accepts its
+    other names, such as aliases.
+    """
     for keyword in (*_ANNOTATIONS, "$schema"):
         schema.pop(keyword, None)
     schema.pop(LINEAR_PATTERN, None)
     schema.pop(BACKTRACKING_PATTERN, None)
     if isinstance(pattern := schema.get("pattern"), str) and (stand_in := keyword_for(pattern)):
         schema[stand_in] = schema.pop("pattern")
-    required, fields, others = schema.get("required"), schema.get("properties"), schema.get(OTHER_NAMES)
+    required, fields, name_by_alias = schema.get("required"), schema.get("properties"), schema.get(OTHER_NAMES)
     if isinstance(required, list) and all(isinstance(name, str) for name in required):
         schema["required"] = list(dict.fromkeys(required))
-    if not (isinstance(fields, dict) and isinstance(others, dict)):
+    if not (isinstance(fields, dict) and isinstance(name_by_alias, dict)):
         return
-    names: dict[str, list[str]] = {}
-    for other, name in others.items():
+    keys_by_name: dict[str, list[str]] = {}
+    for alias, name in name_by_alias.items():
         if isinstance(name, str) and name in fields:
-            fields[other] = fields[name]
-            names.setdefault(name, [name]).append(other)
-    for name, keys in names.items():
+            fields[alias] = fields[name]
+            keys_by_name.setdefault(name, [name]).append(alias)
+    # A required field may be present under any of its names.
+    for name, keys in keys_by_name.items():
         if isinstance(required, list) and name in required and isinstance(schema.setdefault("allOf", []), list):
             schema["required"].remove(name)
             schema["allOf"].append({"anyOf": [{"required": [key]} for key in keys]})

@@ -1,4 +1,9 @@
-"""The errors of the JSON Schema validator as (path, message) pairs, without those that a Python type would forgive."""
+"""Turns the errors of the JSON Schema validator into (path, message) pairs, such as ``("$.age", "is required")``.
+
+Errors that do not count at the chosen `Strictness` are left out, for example a ``"5"`` that pydantic would convert to
+an `int`. `schema.py` may validate only a `Sample` of a large value, whose long lists and objects are *cut* to their
+first items, so errors that a cut may have caused are left out too.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +24,12 @@ if TYPE_CHECKING:
 
 
 class Strictness(Enum):
-    """How much of a schema a value must satisfy."""
+    """How much of a schema a value must satisfy.
+
+    ``WHOLE`` checks every keyword. ``SHAPE`` checks only what earlier releases checked, so that the values that they
+    stored still pass. ``TYPE`` also allows the conversions that pydantic makes, for values that a Python type validates
+    later.
+    """
 
     WHOLE = "every keyword"
     SHAPE = "types, fields, bounds and choices: what the releases checked"
@@ -54,26 +64,29 @@ _SHAPE: Final = frozenset(
         *("minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties"),
     )
 )
+"""The keywords that `Strictness.SHAPE` and `Strictness.TYPE` check."""
 _CONDITIONAL: Final = frozenset(
     ("then", "else", "dependentSchemas", "dependentRequired", "dependencies", "patternProperties", "propertyNames")
 )
+"""The keywords whose subschemas apply only under a condition. Errors below them count only in a check of the whole."""
 _TRUE_OF_SAMPLES: Final = frozenset(("type", "anyOf", "additionalProperties"))
-"""The keywords that a list or an object cannot come to violate by losing items."""
+"""The keywords whose errors are real even in a sample: losing items cannot make a list or an object violate them."""
 _LAX: Final = {
     "integer": core_schema.int_schema,
     "number": core_schema.float_schema,
     "boolean": core_schema.bool_schema,
 }
+"""The pydantic schemas of the JSON types to which pydantic converts other values."""
 
 
 def problems_from(
     errors: Iterable[Error], strictness: Strictness, cut_paths: Collection[str] = ()
 ) -> Iterator[tuple[str, str]]:
-    """Yield the problems that count, in words that follow the path. None repeats the value, which may be secret.
+    """Yield a (path, message) pair for each error that counts. No message repeats the value, which may be secret.
 
-    If the errors are those of a `Sample`, pass its `cut_paths`. What the cuts may have caused is then left out.
+    If the errors are those of a `Sample`, pass its `cut_paths`. Errors that the cuts may have caused are then left out.
     """
-    mistyped: set[str] = set()
+    mistyped_paths: set[str] = set()
     for error in errors:
         if strictness is not Strictness.WHOLE and not _is_about_shape(error):
             continue
@@ -82,10 +95,11 @@ def problems_from(
         path = path_of(tuple(error.instance_path))
         if _may_come_from_cut(error, path, cut_paths):
             continue
-        if path not in mistyped:
+        # Once a part has the wrong type, its further errors are not reported.
+        if path not in mistyped_paths:
             yield from _problems(error, path, strictness, cut_paths)
         if error.kind.name == "type":
-            mistyped.add(path)
+            mistyped_paths.add(path)
 
 
 def _may_come_from_cut(error: Error, path: str, cut_paths: Collection[str]) -> bool:
@@ -98,22 +112,30 @@ def _may_come_from_cut(error: Error, path: str, cut_paths: Collection[str]) -> b
 
 
 def _problems(error: Error, path: str, strictness: Strictness, cut_paths: Collection[str]) -> Iterator[tuple[str, str]]:
+    """Yield the problems for one error. If no alternative of a union fits, report the one that comes closest."""
     name, facts = error.kind.name, error.kind.as_dict()
     if "context" in facts and all(options := error.kind.context):  # type: ignore[attr-defined]
-        found = [list(problems_from(option, strictness, cut_paths)) for option in options]
-        if all(found):
-            closest = min(found, key=lambda problems: (problems[0][0] == path, len(problems)))
-            yield from closest if cut_paths else closest[:1]  # those of a sample are counted
+        problems_by_option = [list(problems_from(option, strictness, cut_paths)) for option in options]
+        if all(problems_by_option):
+            # Prefer an alternative that fails only inside the value, and then the one with the fewest problems.
+            closest = min(problems_by_option, key=lambda problems: (problems[0][0] == path, len(problems)))
+            # The caller counts the problems of a sample, so it needs them all.
+            yield from closest if cut_paths else closest[:1]
+    # A value that fits several alternatives of "oneOf" is an error only in the strictest check.
     elif name != "oneOf" or strictness is Strictness.WHOLE:
         yield from _problems_of_keyword(error, path, facts)
 
 
 def _problems_of_keyword(error: Error, path: str, facts: dict[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield the wording for the violation of one keyword. `facts` are the validator's details of the error."""
     name = error.kind.name
     if name == "type":
         yield (
             path,
-            "must be " + " or ".join(f"{'an' if one[0] in 'aio' else 'a'} {one}" for one in sorted(facts["types"])),
+            "must be "
+            + " or ".join(
+                f"{'an' if type_name[0] in 'aio' else 'a'} {type_name}" for type_name in sorted(facts["types"])
+            ),
         )
     elif name == "enum":
         yield path, "must be one of " + ", ".join(map(repr, facts["options"]))
@@ -132,16 +154,18 @@ def _problems_of_keyword(error: Error, path: str, facts: dict[str, Any]) -> Iter
 
 
 def _is_about_shape(error: Error) -> bool:
+    """Return whether an error is about a keyword in `_SHAPE`, and is not below a conditional keyword."""
     path = error.evaluation_path
+    # The step after "properties" is the name of a field, even if it is spelled like a keyword.
     keywords = (step for before, step in zip(["", *path], path, strict=False) if before != "properties")
     return error.kind.name in _SHAPE and _CONDITIONAL.isdisjoint(keywords)
 
 
 def _is_converted(error: Error) -> bool:
-    """Whether pydantic reads the value all the same: ``"5"`` is an `int`, and 0.1 + 0.2 is a multiple of 0.1."""
+    """Return whether pydantic accepts the value anyway: ``"5"`` is an `int`, and 0.1 + 0.2 is a multiple of 0.1."""
     name, facts, value = error.kind.name, error.kind.as_dict(), error.instance
     if name == "type":
-        return any(_read(_lax(one), value) is not None for one in facts["types"] if one in _LAX)
+        return any(_read(_lax(type_name), value) is not None for type_name in facts["types"] if type_name in _LAX)
     if name in ("enum", "const"):
         options = facts["options"] if name == "enum" else [facts["expected_value"]]
         return _read(_lax("number"), value) in [option for option in options if isinstance(option, int | float)]
@@ -158,6 +182,7 @@ def _lax(name: str) -> SchemaValidator:
 
 
 def _read(validator: SchemaValidator, value: Any) -> Any:
+    """Return the value as a pydantic validator converts it; None if the validator rejects it."""
     try:
         return validator.validate_json(to_json(value))
     except ValidationError:

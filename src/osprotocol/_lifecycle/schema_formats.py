@@ -1,4 +1,8 @@
-"""The keyword ``format`` in the schema of a Python type: what pydantic will not read is rejected at once."""
+"""Checks the keyword ``format`` in the schema of a Python type, with pydantic's own parsers.
+
+A date or a UUID that pydantic would not read is thus rejected when it is submitted, and not later by the worker.
+`schema.py` copies ``format`` to the custom keyword `TYPE_FORMAT`, which `TypeFormat` implements.
+"""
 
 from __future__ import annotations
 
@@ -15,16 +19,17 @@ FORMATS: Final = {
     "duration": ("timedelta", "a duration, for example PT1H30M"),
     "uuid": ("uuid", "a UUID"),
 }
-"""By format: pydantic's name of the type, and what the value must be."""
+"""For each format that is checked: pydantic's name of the type, and a description for the error message."""
 
 
 class TypeFormat:
-    """The keyword, as `jsonschema_rs` calls it."""
+    """The custom keyword `TYPE_FORMAT`, with the interface that `jsonschema_rs` expects. `value` is the format."""
 
     def __init__(self, parent_schema: dict[str, Any], value: Any, schema_path: list[str | int]) -> None:
         self._type, self._wanted = FORMATS[value]
 
     def validate(self, instance: Any) -> None:
+        """Raise `ValueError` if a string does not have the format. Other values pass."""
         if isinstance(instance, str):
             try:
                 _validator(self._type).validate_json(to_json(instance))

@@ -1,4 +1,9 @@
-"""The subschemas of a JSON Schema, and an upper bound on the work of checking a value against it."""
+"""Walks the subschemas of a JSON Schema, and estimates an upper bound on the work of checking a value.
+
+References and alternatives can make a small schema take exponential time, so `schema.py` estimates a check before it
+makes it. The unit of work is one subschema applied to one *part* of a value: an item or a field at any depth, or the
+value itself.
+"""
 
 from __future__ import annotations
 
@@ -13,45 +18,57 @@ from osprotocol._values.schemas.reader import resolve
 Subschema: TypeAlias = dict[str, Any]
 
 _IN_PLACE: Final = ("allOf", "anyOf", "oneOf", "not", "if", "then", "else", "dependentSchemas", "dependencies")
-"""These keywords apply their subschemas to the value itself."""
+"""The keywords that apply their subschemas to the value itself."""
 _ONE_FOR_EACH_PART: Final = ("properties", "additionalProperties", "prefixItems", "items", "additionalItems")
-"""At most one subschema of all these applies to a field or an item."""
+"""The keywords of which at most one subschema, among them all, applies to each field or item."""
 _FOR_ANY_PART: Final = ("patternProperties", "propertyNames", "contains", "unevaluatedItems", "unevaluatedProperties")
+"""The keywords whose subschemas may all apply to the same field or item."""
 _BY_NAME: Final = ("properties", "patternProperties", "dependentSchemas", "dependencies", "$defs", "definitions")
+"""The keywords whose value maps names to subschemas."""
 _ALL: Final = (*_IN_PLACE, *_ONE_FOR_EACH_PART, *_FOR_ANY_PART, "$defs", "definitions")
 _BACKTRACKING_COST: Final = 1_000
+"""The units of work that one match of a backtracking pattern counts for."""
 _OPTIONS_PER_UNIT: Final = 64
+"""This many options of an ``enum`` count as one unit of work."""
 _CHARACTERS_PER_UNIT: Final = 256
+"""This many characters of strings count as one more part."""
 _MOST_ESTIMATES: Final = 100_000
+"""Bounds the work of estimating itself. Beyond this many cached results, the estimate is infinite."""
 
 
 def _children(schema: Subschema, keywords: tuple[str, ...]) -> Iterator[tuple[str, Subschema]]:
+    """Yield the direct subschemas under some keywords, each with the suffix of its path, such as ``.anyOf[0]``."""
     for keyword in keywords:
-        found = schema.get(keyword)
-        if isinstance(found, list):
-            yield from ((f".{keyword}[{n}]", one) for n, one in enumerate(found) if isinstance(one, dict))
-        elif isinstance(found, dict) and keyword in _BY_NAME:
-            yield from ((f".{keyword}.{name}", one) for name, one in found.items() if isinstance(one, dict))
-        elif isinstance(found, dict):
-            yield f".{keyword}", found
+        content = schema.get(keyword)
+        if isinstance(content, list):
+            yield from ((f".{keyword}[{n}]", child) for n, child in enumerate(content) if isinstance(child, dict))
+        elif isinstance(content, dict) and keyword in _BY_NAME:
+            yield from ((f".{keyword}.{name}", child) for name, child in content.items() if isinstance(child, dict))
+        elif isinstance(content, dict):
+            yield f".{keyword}", content
 
 
 def subschemas(root: Subschema) -> list[tuple[str, Subschema]]:
-    """The root and everything that it contains or refers to, each once and with its path."""
-    found, seen = [("$", root)], {id(root)}
-    for path, schema in found:
+    """Return the root and every subschema that it contains or refers to, each once, as (path, subschema) pairs."""
+    entries, seen = [("$", root)], {id(root)}
+    # The list grows during the loop, which makes this a breadth-first search.
+    for path, schema in entries:
         inner = [(path + step, child) for step, child in _children(schema, _ALL)]
         if isinstance(target := resolve(schema.get("$ref"), root), dict):
             inner.append(("$" + schema["$ref"][1:].replace("/", "."), target))
         for entry in inner:
             if id(entry[1]) not in seen:
                 seen.add(id(entry[1]))
-                found.append(entry)
-    return found
+                entries.append(entry)
+    return entries
 
 
 def moved_to(root: Mapping[str, Any], pointer: str) -> Subschema:
-    """A copy of a schema to be put at a place in another one, which takes over its ``$defs``."""
+    """Return a copy of a schema for embedding in another schema at the JSON pointer `pointer`.
+
+    Its references are adjusted to that location, except those into ``$defs``, which the caller must move to the new
+    root.
+    """
     moved = deepcopy(dict(root))
     for _, schema in subschemas(moved):
         if resolve(schema.get("$ref"), root) is not None and not schema["$ref"].startswith("#/$defs/"):
@@ -60,7 +77,7 @@ def moved_to(root: Mapping[str, Any], pointer: str) -> Subschema:
 
 
 def sizes_by_depth(value: Any) -> list[int]:
-    """How many parts a value has at each depth. A long string counts as several."""
+    """Return how many parts a value has at each depth, from 0. A long string counts as several parts."""
     sizes, level = [], [value]
     while level:
         sizes.append(len(level) + sum(len(part) for part in level if type(part) is str) // _CHARACTERS_PER_UNIT)
@@ -70,20 +87,27 @@ def sizes_by_depth(value: Any) -> list[int]:
 
 
 class Workload:
-    """How many subschemas can apply to one part of a value. References that branch make that exponential."""
+    """Estimates how many subschemas of a schema can apply to one part of a value, by the depth of that part."""
 
     def __init__(self, root: Subschema) -> None:
         self._root = root
         self._known: dict[tuple[int, int], float] = {}
 
     def at_depth(self, depth: int) -> float:
-        """For a part at that depth; infinite if the schema refers to itself without going into the value."""
+        """Return the estimate for one part at a depth; 0 is the value itself.
+
+        It is infinite if the schema refers to itself without descending into the value, or is too complex to estimate.
+        """
         try:
             return self._count(self._root, depth, {})
         except RecursionError:
             return math.inf
 
     def _count(self, schema: Subschema, depth: int, active: dict[tuple[int, int], None]) -> float:
+        """Return the work that a subschema causes for one part, `depth` levels below the value that it applies to.
+
+        `active` has the calls that are under way, to detect cycles.
+        """
         key = id(schema), depth
         if key in self._known:
             return self._known[key]
@@ -95,13 +119,15 @@ class Workload:
             in_place.append(target)
         count = sum((self._count(child, depth, active) for child in in_place), 0.0)
         if "unevaluatedProperties" in schema or "unevaluatedItems" in schema:
-            count *= 2  # the validator applies them again to learn what they evaluate
+            count *= 2  # The validator applies these subschemas again, to learn which parts they evaluate.
         if depth == 0:
             count += _BACKTRACKING_COST if BACKTRACKING_PATTERN in schema else 1
             count += len(options) // _OPTIONS_PER_UNIT if isinstance(options := schema.get("enum"), list) else 0
         else:
-            ones = (self._count(child, depth - 1, active) for _, child in _children(schema, _ONE_FOR_EACH_PART))
-            count += max(ones, default=0)
+            exclusive_counts = (
+                self._count(child, depth - 1, active) for _, child in _children(schema, _ONE_FOR_EACH_PART)
+            )
+            count += max(exclusive_counts, default=0)
             count += sum(self._count(child, depth - 1, active) for _, child in _children(schema, _FOR_ANY_PART))
         del active[key]
         self._known[key] = count

@@ -1,7 +1,8 @@
-r"""The keyword ``pattern`` of JSON Schema, with bounded work.
+r"""Checks the keyword ``pattern`` of JSON Schema with bounded work, so that no pattern can stall a process.
 
-Patterns are read as pydantic reads them: in linear time, and with letters of any script for ``\w``. Those that need
-backtracking, such as lookaheads, are matched against short strings only.
+Patterns are read as pydantic reads them: in linear time, and with letters of any script for ``\w``. Patterns that need
+backtracking, such as lookaheads, are matched with a limit on the steps, and only against short strings. `schema.py`
+replaces each ``pattern`` with the custom keyword for its case, `LINEAR_PATTERN` or `BACKTRACKING_PATTERN`.
 """
 
 from __future__ import annotations
@@ -15,19 +16,20 @@ from pydantic_core import SchemaError, SchemaValidator, core_schema
 LINEAR_PATTERN: Final = "x-linearPattern"
 BACKTRACKING_PATTERN: Final = "x-backtrackingPattern"
 DECIMAL_PATTERN: Final = r"^[\s\d_+.eE-]+$|(?i:nan|inf)"
-"""Matches at least every text that is a `Decimal`."""
+"""Matches every text that is a valid `Decimal`, and some others."""
 _BACKTRACKING_STEPS: Final = 10_000
 _BACKTRACKING_CHARACTERS: Final = 1_000
 
 
 class Pattern:
-    """Both keywords, as `jsonschema_rs` calls them."""
+    """Both custom keywords, with the interface that `jsonschema_rs` expects. `value` is the regular expression."""
 
     def __init__(self, parent_schema: dict[str, Any], value: Any, schema_path: list[str | int]) -> None:
         self._pattern = value
         self._keyword, self._matches = _compile(value)
 
     def validate(self, instance: Any) -> None:
+        """Raise `ValueError` if a string does not match, or is too long for backtracking. Other values pass."""
         if not isinstance(instance, str):
             return
         if self._keyword == BACKTRACKING_PATTERN and len(instance) > _BACKTRACKING_CHARACTERS:
@@ -38,7 +40,7 @@ class Pattern:
 
 
 def keyword_for(pattern: str) -> str | None:
-    """The keyword that stands in for ``pattern``; None if it is no regular expression."""
+    """Return the custom keyword that replaces ``pattern`` for a regular expression; None if that is invalid."""
     try:
         return _compile(pattern)[0]
     except ValueError:
@@ -47,6 +49,7 @@ def keyword_for(pattern: str) -> str | None:
 
 @lru_cache(maxsize=256)
 def _compile(pattern: str) -> tuple[str, Callable[[str], bool]]:
+    """Return the custom keyword for a regular expression, and a function that tests a string against it."""
     try:
         return LINEAR_PATTERN, SchemaValidator(core_schema.str_schema(pattern=pattern)).isinstance_python
     except SchemaError:
