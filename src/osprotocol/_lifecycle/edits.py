@@ -120,7 +120,7 @@ class Editable:
         return replace_parts(value, lambda cls: cls is dict, self._as_document, _PAYLOAD)
 
     def _as_document(self, part: dict[str, Any], path: str) -> Any:
-        """A file or a link comes back as one even where the type does not declare it."""
+        """Return the file or link that a dict stands for, even if the type declares none; else the dict."""
         return file_of(part, self._contents) or (self._has_links and link_of(part)) or part
 
 

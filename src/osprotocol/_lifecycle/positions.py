@@ -56,9 +56,9 @@ def behind(positions: Iterable[str], outcomes: Iterable[str]) -> list[str]:
 def repeated(positions: Iterable[str], failures: Iterable[str], causes: Collection[str]) -> list[str]:
     """Return the positions of the failures that a new attempt executes again.
 
-    These are the `causes`. If a cause is inside a group, so is the failure that ended each other branch of that group,
-    because the code may have seen them all before it raised. Without any causes, the code may have collected failures
-    and then raised an error of its own, so every failure that ended a branch is executed again.
+    The `causes` are always repeated. If a cause is inside a group, the failures that ended the group's other branches
+    are repeated too, because the code may have seen them all before it raised. Without any causes, the code may have
+    collected failures and then raised an error of its own, so every failure that ended a branch is repeated.
 
     Args:
         positions: the positions of all recorded operations.
