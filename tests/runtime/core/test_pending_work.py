@@ -31,7 +31,7 @@ WORK = {
     "lookup": lambda rig, branch: rig.scheduler.expect(is_busy=False, for_outcome=True),
     "queued outcome": lambda rig, branch: rig.scheduler.queue(branch.wait, None),
     "paused outcome": queue_outcome_and_pause,
-    "branch at the gate": lambda rig, branch: rig.gate.enqueue(branch),
+    "branch at the barrier": lambda rig, branch: rig.gate.enqueue(branch),
     "arrived outcome": lambda rig, branch: OutcomeQueue(rig.journal, rig.gate).add(
         Moment(1), branch, Wait(), None, None
     ),
@@ -42,7 +42,7 @@ WORK = {
 }
 IN_FLIGHT = {"busy work", "foreign await"}
 QUEUED = {"queued outcome", "paused outcome"}
-READY = {*QUEUED, "branch at the gate", "arrived outcome"}
+READY = {*QUEUED, "branch at the barrier", "arrived outcome"}
 TRUE_FOR = {
     "is_code_running": {"runnable code", "spreading cancel"},
     "has_work_in_flight": IN_FLIGHT,

@@ -7,6 +7,7 @@ time that it has received all recorded outcomes. Workers and `osp check` both ge
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from typing import NamedTuple
 
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.positions import after, furthest, group_of, groups_around, is_past
@@ -25,6 +26,14 @@ from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.markers import UnreadAnswer
 
 _CALLS_OF_SAGAS = (STARTED, UNDO_REGISTERED, COMPLETED)
+
+
+class _Level(NamedTuple):
+    """How far a branch has got under one prefix: its own, or that around a block of `ctx.saga` that it is in."""
+
+    prefix: str
+    operations: int  # how many it has called under that prefix
+    is_inside_last: bool  # code still runs in the last of them, which is a block or a `ctx.host`
 
 
 def open_records(caller: Caller) -> dict[str, Recorded]:
@@ -86,17 +95,19 @@ def is_stuck(cursor: ReplayCursor, scheduler: Scheduler, pending_work: PendingWo
 
 def _is_passed(branches: Iterable[Branch], position: str) -> bool:
     """Return whether the innermost live branch around a position has reached or passed it."""
-    around = (level for branch in branches for level in _levels_of(branch) if position.startswith(level[0]))
-    prefix, count, is_inside = max(around, key=lambda level: len(level[0]))
-    number, is_in_group, _ = position.removeprefix(prefix).partition(".")
-    return count > int(number) or (count == int(number) and not (is_in_group and is_inside))
+    around = (level for branch in branches for level in _levels_of(branch) if position.startswith(level.prefix))
+    innermost = max(around, key=lambda level: len(level.prefix))
+    number, is_in_group, _ = position.removeprefix(innermost.prefix).partition(".")
+    if innermost.operations != int(number):
+        return innermost.operations > int(number)
+    return not (is_in_group and innermost.is_inside_last)
 
 
-def _levels_of(branch: Branch) -> Iterator[tuple[str, int, bool]]:
-    """Yield its prefixes, how many operations it has called under each, and whether code still runs in the last."""
-    for prefix, count in branch.outside:
-        yield prefix, count, True
-    yield branch.prefix, branch.count, branch.hosted is not None
+def _levels_of(branch: Branch) -> Iterator[_Level]:
+    """Yield the levels of a branch, from the outermost."""
+    for outer in branch.outside:
+        yield _Level(outer.prefix, outer.operations, is_inside_last=True)
+    yield _Level(branch.prefix, branch.count, is_inside_last=branch.hosted is not None)
 
 
 def account_for_unread(journal: Journal, position: str, stop: Callable[[Difference], None]) -> None:

@@ -276,19 +276,21 @@ class Attempt:
             WrongTaskError: the calling task is not this run's, or executes a step.
             UsageError: its code misused the context before.
         """
+        name, _, _ = call
         branch = self.scheduler.branch_here()
         if branch is None:
             hosted = hosted_code.get()
             if hosted is None or hosted.claim is not self.claim:
-                raise self.diagnostics.record(WrongTaskError(call[0], location_of(call)))
+                raise self.diagnostics.record(WrongTaskError(name, location_of(call)))
             branch = hosted.branch_for(call)
         if branch.step is not None:
-            raise WrongTaskError(call[0], location_of(call), branch.step[0])
+            step_name, _ = branch.step
+            raise WrongTaskError(name, location_of(call), step_name)
         if self.claim.is_over or self.diagnostics.error is not None:
             self.diagnostics.reject_operation()
         if branch.cancelled_at:
             self.journal.mark(branch.cancelled_at, Cleanup())
-        branch.note_operation(call[0])
+        branch.note_operation(name)
         return branch
 
     async def pass_boundary(self, branch: Branch, *, durable: bool, waits_if_held: bool = True) -> None:
@@ -455,7 +457,7 @@ class Attempt:
         if shield is not None:
             self._handle_held_back_cancel(shield)
         elif cancellation.let_hosted_code_catch_up():
-            return  # the gate pumps again when those tasks have had their turns
+            return  # the barrier pumps again when those tasks have had their turns
         elif cancellation.hold_back_for_cleanup():
             self.stop_steps(cancellation.exposed_steps())  # their code gets the cancel after the cleanup
             self.pump()

@@ -44,7 +44,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
     def __await__(self) -> Generator[Any, Any, Any]:
         body, self._body = self._body, None
         if body is None:
-            raise RuntimeError(f"{self!r} was already awaited or closed; call {self._call[0]} again")
+            raise RuntimeError(f"{self!r} was already awaited or closed; call {self.call_name} again")
         attempt = self._attempt
         attempt.diagnostics.unawaited.pop(hash(self), None)
         hosted = hosted_code.get()
@@ -58,13 +58,20 @@ class ContextOperation(Coroutine[Any, Any, Any]):
             discard(self._arguments)
             raise
         if branch.code is not None and not branch.cancelled_at:
-            return cancellable(attempt, branch, self._call[0], body(attempt, branch, *self._arguments)).__await__()
+            name, _, _ = self._call  # not the property: the steps of every gather and map get here
+            return cancellable(attempt, branch, name, body(attempt, branch, *self._arguments)).__await__()
         return body(attempt, branch, *self._arguments).__await__()
 
     @property
-    def name_and_arguments(self) -> tuple[str, tuple[Any, ...]]:
-        """The name of the call, and its arguments."""
-        return self._call[0], self._arguments
+    def call_name(self) -> str:
+        """The name of the call, such as ``ctx.step``."""
+        name, _, _ = self._call
+        return name
+
+    @property
+    def call_arguments(self) -> tuple[Any, ...]:
+        """The arguments that its body gets after the attempt and the branch."""
+        return self._arguments
 
     # A task that the context did not create drives the operation through these methods.
 
@@ -98,7 +105,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
     # These fail code that mistakes the operation for its result.
 
     def __repr__(self) -> str:
-        return f"<{self._call[0]} at {location_of(self._call)}>"
+        return f"<{self.call_name} at {location_of(self._call)}>"
 
     def _not_awaited(self) -> NoReturn:
         raise self._attempt.diagnostics.record(not_awaited(self._call))

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from types import FrameType
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 from weakref import WeakSet
 
 from osprotocol._introspection.call_sites import CallSite
@@ -130,6 +130,27 @@ class Withdrawn(Exception):
         return "the code that asked for the step does not wait for it any more"
 
 
+class EndedWait(NamedTuple):
+    """A wait of a branch in a `ctx.first`, whose outcome the branch has received."""
+
+    number: int  # of the wait among the branch's operations
+    ended_at: int
+
+
+class OuterLevel(NamedTuple):
+    """Where a branch was when it entered a block of `ctx.saga`, and so where it continues after the block."""
+
+    prefix: str  # of the positions around the block
+    operations: int  # how many the branch had called under that prefix, including the block
+
+
+class StopEffect(NamedTuple):
+    """What the stop of a group means for the current operation of one of its branches."""
+
+    is_shielded: bool  # the operation continues
+    handles_cancel: bool  # the code has to get the cancel, even if the operation ends by itself
+
+
 @dataclass(slots=True, eq=False, repr=False)
 class Branch:
     """One thread of execution in a run's code: the workflow itself, or a coroutine in a gather.
@@ -143,9 +164,9 @@ class Branch:
         is_shielded: it was stopped, but that operation is already part of a cleanup, and continues.
         cancelled_at: the position at which it got its cancel. From then on, the groups around it do not affect it.
         hosted: the `ctx.host` that it waits for.
-        last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that wait ended.
+        last_wait: in a `ctx.first`, its last operation that was a wait.
         identical_calls: return the twins that the records of its steps carry.
-        outside: for each block of `ctx.saga` that it is in, from the outermost, its `prefix` and `count` around that.
+        outside: for each block of `ctx.saga` that it is in, from the outermost, where it was around that block.
     """
 
     prefix: str
@@ -162,8 +183,8 @@ class Branch:
     is_shielded: bool = False
     is_withdrawn: bool = False
     hosted: HostedCode | None = None
-    last_wait: tuple[int, int] | None = None
-    outside: tuple[tuple[str, int], ...] = ()
+    last_wait: EndedWait | None = None
+    outside: tuple[OuterLevel, ...] = ()
     # These belong to the scheduler.
     task: asyncio.Task[Any] | None = None
     wait: Wait | None = None
@@ -184,7 +205,7 @@ class Branch:
 
     def enter_block(self, prefix: str) -> None:
         """Give its next operations positions inside its newest one."""
-        self.outside += ((self.prefix, self.count),)
+        self.outside += (OuterLevel(self.prefix, self.count),)
         self.prefix, self.count = prefix, 0
         self.last_wait = None
 
@@ -200,7 +221,7 @@ class Branch:
     @property
     def own_prefix(self) -> str:
         """Its `prefix` outside of all blocks."""
-        return self.outside[0][0] if self.outside else self.prefix
+        return self.outside[0].prefix if self.outside else self.prefix
 
     @property
     def rolls_back(self) -> bool:
@@ -233,7 +254,7 @@ class Branch:
 
     def note_wait(self, ended_at: int) -> None:
         """Note that its newest operation was a wait in a `ctx.first`."""
-        self.last_wait = self.count, ended_at
+        self.last_wait = EndedWait(self.count, ended_at)
 
     @property
     def may_be_shielded(self) -> bool:
@@ -249,7 +270,7 @@ class Branch:
         finally:
             self.is_shielded = False
 
-    def note_stop(self, judge: Callable[[Branch], tuple[bool, bool]]) -> None:
+    def note_stop(self, judge: Callable[[Branch], StopEffect]) -> None:
         """After a group was stopped, set `is_shielded` and `handles_cancel` to what `judge` returns for its code."""
         if self.code is not None and self.is_stopped and self.may_clean_up and not self.is_foreign:
             self.is_shielded, self.handles_cancel = judge(self)
@@ -303,7 +324,8 @@ class Branch:
     @property
     def ready_since(self) -> int | None:
         """In a `ctx.first`, when the wait ended that its current operation directly follows."""
-        return self.last_wait[1] if self.last_wait is not None and self.last_wait[0] == self.count - 1 else None
+        last_wait = self.last_wait
+        return last_wait.ended_at if last_wait is not None and last_wait.number == self.count - 1 else None
 
     def hold_back(self) -> bool:
         """Note that it will not win its races. Return False, and note nothing, if no other branch can win one."""

@@ -17,7 +17,7 @@ from osprotocol.errors import StoreError
 from osprotocol.workflow import Workflow
 
 StepRef: TypeAlias = tuple[str, str]
-"""The name of a step, and its position in the code."""
+"""The name of a step, and its position in the code. A plain pair, because every step makes one."""
 
 
 class Owner(Protocol):

@@ -67,7 +67,8 @@ class Diagnostics:
     def verdict(self, error: BaseException | None) -> BaseException | None:
         """Return the error that ends the attempt. A misuse takes precedence over what the code raised."""
         if error is None and self.error is None and self.unawaited:
-            self.error = not_awaited(self.unawaited.popitem()[1])
+            _, last_call = self.unawaited.popitem()
+            self.error = not_awaited(last_call)
         return self.error or error
 
     def note_rejection(self, rejection: UnreadRejection) -> None:
@@ -111,4 +112,5 @@ class Diagnostics:
 
 def not_awaited(call: CallSite) -> NotAwaitedError:
     """Return the error for a call that was never awaited."""
-    return NotAwaitedError(call[0], location_of(call))
+    name, _, _ = call
+    return NotAwaitedError(name, location_of(call))

@@ -12,7 +12,7 @@ from osprotocol._introspection.stacks import frames_of, frames_of_branch
 from osprotocol._lifecycle.formats import FINISHED_WORK, STABLE_REPLAY, STOPPED_WORK
 from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.branches import Branch, BranchGroup, Join
+from osprotocol._runtime.core.branches import Branch, BranchGroup, Join, StopEffect
 from osprotocol._runtime.core.cancellation import STOPPED
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._runtime.stored.markers import FinishingStep, ResolvedClauses
@@ -38,7 +38,7 @@ def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> No
         attempt.worker.processes.stop_losers()
 
 
-def _judge_stop(attempt: Attempt, branch: Branch) -> tuple[bool, bool]:
+def _judge_stop(attempt: Attempt, branch: Branch) -> StopEffect:
     """Return whether the operation of a stopped branch continues, and whether its code then has to get the cancel.
 
     Releases up to 0.5.0 judged `except` clauses by their spelling, and the stops that they recorded replay in that way.
@@ -52,12 +52,12 @@ def _judge_stop(attempt: Attempt, branch: Branch) -> tuple[bool, bool]:
     return resolved
 
 
-def _read_blocks(branch: Branch, *, by_spelling: bool) -> tuple[bool, bool]:
+def _read_blocks(branch: Branch, *, by_spelling: bool) -> StopEffect:
     frames = list(frames_of(branch.code))
     # Before a `finally` block, the step that was already called returns its result, as in earlier releases.
     if branch.may_be_shielded and (is_in_cleanup(frames) or is_before_finally(frames, by_spelling=by_spelling)):
-        return True, False
-    return False, handles_cancel(branch.code, by_spelling=by_spelling)
+        return StopEffect(is_shielded=True, handles_cancel=False)
+    return StopEffect(is_shielded=False, handles_cancel=handles_cancel(branch.code, by_spelling=by_spelling))
 
 
 def _is_spelled_in_journal(attempt: Attempt, position: str) -> bool:

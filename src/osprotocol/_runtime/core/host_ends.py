@@ -9,6 +9,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from osprotocol._lifecycle.positions import groups_around
 from osprotocol._lifecycle.state import Event
@@ -30,14 +31,28 @@ class _Span:
         return self.first < event.number or self.started_at < event.at
 
 
+class _Operation(NamedTuple):
+    """A position, split so that the operations of a branch sort in the order of their calls."""
+
+    branch: str  # the position without its last number
+    number: int
+
+
+class _Bounds(NamedTuple):
+    """The records between which hosted code had ended."""
+
+    last_own: int  # the number of the last event of its own operations; 0 if it has none
+    following: _Span  # of the next operation behind it
+
+
 class HostEnds:
     """Hosted code had ended before the next operation behind it began."""
 
     def __init__(self, cursor: ReplayCursor) -> None:
         self._cursor = cursor
-        self._bounds_by_host: dict[HostedCode, tuple[int, _Span]] = {}
+        self._bounds_by_host: dict[HostedCode, _Bounds] = {}
         self._last_event_by_unstopped: dict[HostedCode, int] = {}
-        self._span_by_operation: dict[tuple[str, int], _Span] = {}
+        self._span_by_operation: dict[_Operation, _Span] = {}
         for position, record in cursor.history.recorded.items():
             first, last = record.start_record.number, record.last.number
             for operation in _levels_of(position):
@@ -53,7 +68,7 @@ class HostEnds:
         last_event = 0 if own is None else own.last
         following = self._span_behind(position)
         if following is not None:
-            self._bounds_by_host[hosted] = last_event, following
+            self._bounds_by_host[hosted] = _Bounds(last_event, following)
         if not self._cursor.history.markers.has(position, Cleanup()):
             self._last_event_by_unstopped[hosted] = last_event
         self._tell_cursor()
@@ -62,9 +77,9 @@ class HostEnds:
         self._cursor.set_awaits_hosts(bool(self._bounds_by_host or self._last_event_by_unstopped))
 
     def _span_behind(self, position: str) -> _Span | None:
-        for branch, number in _levels_of(position):
-            index = bisect_right(self._operations, (branch, number))
-            if index < len(self._operations) and self._operations[index][0] == branch:
+        for operation in _levels_of(position):
+            index = bisect_right(self._operations, operation)
+            if index < len(self._operations) and self._operations[index].branch == operation.branch:
                 return self._span_by_operation[self._operations[index]]
         return None
 
@@ -89,17 +104,18 @@ class HostEnds:
     @property
     def is_any_late(self) -> bool:
         """Whether the next record has to wait. Changed code that cannot get to its end holds nothing up."""
-        return any(hosted.may_continue and self._had_ended(*bounds) for hosted, bounds in self._bounds_by_host.items())
+        return any(hosted.may_continue and self._had_ended(bounds) for hosted, bounds in self._bounds_by_host.items())
 
-    def _had_ended(self, last_own: int, following: _Span) -> bool:
+    def _had_ended(self, bounds: _Bounds) -> bool:
+        last_own, following = bounds.last_own, bounds.following
         if self._cursor.next_position == CANCEL:
             return max(last_own, following.first) < self._cursor.history.cancel.event
         expected = self._cursor.expected
         return expected is not None and last_own < expected.last.number and following.began_before(expected.last)
 
 
-def _levels_of(position: str) -> Iterator[tuple[str, int]]:
-    """Yield the branch and the number of an operation, and those of each group around it."""
+def _levels_of(position: str) -> Iterator[_Operation]:
+    """Yield the operation at a position, and each group around it."""
     for level in (position, *groups_around(position)):
-        branch, _, operation = level.rpartition(".")
-        yield branch, int(operation)
+        branch, _, number = level.rpartition(".")
+        yield _Operation(branch, int(number))

@@ -43,7 +43,9 @@ class Journal:
     last: Event | None = None
     unread: tuple[Event, ...] = ()
     has_new_outcome = _has_recorded = _is_limit_noted = False
-    _timer_shifts: tuple[int, Event | None] = 0, None
+    # What has moved the timers so far: the run's total pause time, and the last event that skipped retry delays.
+    _paused_us = 0
+    _delays_skipped: Event | None = None
     _slice_ends_s: float | None = None
     _on_step_woken: Callable[[Event], None] | None = None
 
@@ -63,7 +65,9 @@ class Journal:
     def load(self, reader: JournalReader, events: list[Event]) -> None:
         """Add stored events to the history, before the code starts. All pages need the same reader."""
         reader.read(events)
-        self.last, self._timer_shifts = events[-1], (self.claim.state.paused_us, self.history.shifts.skipped)
+        self.last = events[-1]
+        self._paused_us = self.claim.state.paused_us
+        self._delays_skipped = self.history.shifts.skipped
 
     def keep_unread(self, events: Iterable[Event]) -> None:
         """Keep events that arrive while the attempt is loading."""
@@ -88,8 +92,11 @@ class Journal:
             elif event.type in ANSWERS and (handler := self._scheduler.answers.get(history.note_answer(event) or "")):
                 with suppress(Unwind):  # the run was stopped meanwhile
                     handler(changes)
-        before, self._timer_shifts = self._timer_shifts, (state.paused_us, history.shifts.skipped)
-        return before != self._timer_shifts
+        if state.paused_us == self._paused_us and history.shifts.skipped == self._delays_skipped:
+            return False
+        self._paused_us = state.paused_us
+        self._delays_skipped = history.shifts.skipped
+        return True
 
     def read(self, query: Callable[..., T], *arguments: Any) -> T:
         """Run one of the rare synchronous reads of the store.

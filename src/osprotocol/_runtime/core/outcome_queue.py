@@ -44,7 +44,8 @@ class _Item(NamedTuple):
 
     Attributes:
         entry: the record to write when it is delivered.
-        until: for a timer, its end without later pauses, and the run's total pause time when it was set.
+        until: for a timer, its end without later pauses.
+        paused_us: for a timer, the run's total pause time when it was set.
     """
 
     moment: Moment
@@ -53,8 +54,16 @@ class _Item(NamedTuple):
     wait: Wait
     entry: c.Entry | None = None
     value: Any = None
-    until: tuple[int, int] = (0, 0)
+    until: int = 0
+    paused_us: int = 0
     is_retry: bool = False
+
+
+class _Alarm(NamedTuple):
+    """The next `pump` of the attempt that the queue has scheduled."""
+
+    at: int
+    timer: Timer  # of the worker's clock
 
 
 class OutcomeQueue:
@@ -72,7 +81,7 @@ class OutcomeQueue:
         self._arrived: list[_Item] = []
         self._steps: set[Wait] = set()
         self._withdrawn: dict[Wait, BranchGroup | None] = {}
-        self._alarm: tuple[int, Timer] | None = None
+        self._alarm: _Alarm | None = None
         self._checked_at = 0
 
     # ----------------------------------------------------------------------- adding
@@ -94,7 +103,7 @@ class OutcomeQueue:
         is_retry: bool = False,
     ) -> None:
         """Resolve a wait at `until`, postponed by the time that the run is paused beyond `paused_us`."""
-        item = _Item(Moment(until, event), next(self._numbers), branch, wait, entry, None, (until, paused_us), is_retry)
+        item = _Item(Moment(until, event), next(self._numbers), branch, wait, entry, None, until, paused_us, is_retry)
         heapq.heappush(self._timers, self._shifted(item))
 
     def shift(self) -> None:
@@ -102,7 +111,7 @@ class OutcomeQueue:
         self._timers = sorted(map(self._shifted, self._timers))
 
     def _shifted(self, timer: _Item) -> _Item:
-        shifts, (until, paused_us) = self._journal.history.shifts, timer.until
+        shifts, until, paused_us = self._journal.history.shifts, timer.until, timer.paused_us
         end = until + self._claim.state.paused_us - paused_us
         for began, ended in reversed(shifts.pauses):
             if end <= ended:  # the timer was due before that pause, but had not been noticed
@@ -203,7 +212,8 @@ class OutcomeQueue:
         race.note_lag(min(lag, race.lag) if is_early else lag, event)
         before = branch.ready_since
         if item.entry is not None and (before is not None or not is_early):
-            branch.note_wait(max(at, before or at, pauses[-1][1] if pauses else at))
+            _, resumed_at = pauses[-1] if pauses else (at, at)
+            branch.note_wait(max(at, before or at, resumed_at))
 
     def _must_check(self, item: _Item) -> bool:
         """Return whether an earlier outcome may be stored that this process has not seen; if so, commit to see."""
@@ -239,10 +249,10 @@ class OutcomeQueue:
 
     def _set_alarm(self, at: int | None) -> None:
         """Schedule a `pump` of the attempt for an instant, or none."""
-        if self._alarm is None or self._alarm[0] != at:
+        if self._alarm is None or self._alarm.at != at:
             self.close()
             if at is not None:
-                self._alarm = at, self._clock.call_at(at, self._on_alarm)
+                self._alarm = _Alarm(at, self._clock.call_at(at, self._on_alarm))
 
     def _on_alarm(self) -> None:
         self._alarm = None
@@ -251,7 +261,7 @@ class OutcomeQueue:
     def close(self) -> None:
         """Cancel the alarm."""
         if self._alarm is not None:
-            self._alarm[1].cancel()
+            self._alarm.timer.cancel()
             self._alarm = None
 
 

@@ -10,7 +10,7 @@ several questions, and this module answers all that combine counts. An x marks t
     has_work_in_flight                 x     x
     is_active                x         x     x
     is_idle                  x         x                       x        (no outcome counts while the run is paused)
-    has_ready_work                                             x        a branch at the gate; an arrived outcome
+    has_ready_work                                             x        a branch at the barrier; an arrived outcome
     has_seen_outcomes        x                                 x        the rest of the replay
     can_continue             x         x     x                 x        as in the two rows above; being out of time
     may_resume_by_itself                     x        x

@@ -35,7 +35,7 @@ class Scheduler:
         pending_lookups: reads and commits in flight that may produce an outcome; the agenda waits for them.
         moved: the branches that were suspended since the run was last parked, each with its coroutine.
         answers: by position, what to call when a request closes or a child run ends.
-        deliveries: outcomes that are in the journal, and wait for their turn.
+        deliveries: outcomes that are in the journal, and wait for their turn, as (wait, value).
         queued_for_limits: the branches that wait for the limit of a step. Such a wait has no timer and no request.
     """
 

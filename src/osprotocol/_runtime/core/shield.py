@@ -97,7 +97,10 @@ def _stacks_of(branch: Branch) -> list[list[FrameType]]:
 
 def _interrupted_in(branch: Branch, stack: list[FrameType]) -> str | None:
     has_effect = branch.operation in _EFFECTS and not branch.is_foreign
-    what = branch.operation if branch.step is None else f"step {branch.step[0]!r}"
+    what = branch.operation
+    if branch.step is not None:
+        step_name, _ = branch.step
+        what = f"step {step_name!r}"
     for depth, frame in enumerate(stack, 1):
         line = current_line(frame)
         where = f"in {line.code.co_qualname}, line {line.number}"

@@ -1,7 +1,7 @@
 """`StartBarrier`: may this branch start something new? The reasons to hold an attempt are one set.
 
-The gate also knows whether the run's cancel has yet to reach the code. `Cancellation` takes it through these stages,
-and every other part asks the gate:
+The barrier also knows whether the run's cancel has yet to reach the code. `Cancellation` takes it through these
+stages, and every other part asks the barrier:
 
     stage                              is_cancel_pending  is_cancel_held_back  which branches may start something
     the run is not cancelling          False              False                all

@@ -79,6 +79,7 @@ class WriteBuffer:
         self._writer = self.claim.owner.writer
         self._starting: dict[Branch, c.Entry] = {}
         self._sent = self.durable = self.seen = 0
+        # Each with the number of the commit that it waits for. Plain pairs, because every step adds one.
         self._waits: deque[tuple[int, Wait]] | None = None
         self._recorded: Write | None = None
         self._format = self.claim.state.format
@@ -224,8 +225,12 @@ class WriteBuffer:
             operation.done(operation)
         elif error is not None:
             self.claim.lose(error)
-        while self._waits and self._waits[0][0] <= operation.number and not self.claim.is_over:
-            self._scheduler.resolve(self._waits.popleft()[1])
+        while self._waits and not self.claim.is_over:
+            awaited_commit, wait = self._waits[0]
+            if awaited_commit > operation.number:
+                break
+            self._waits.popleft()
+            self._scheduler.resolve(wait)
 
     def record_late(self, entry: c.Entry) -> None:
         """Note the outcome of a step that was no longer awaited. The journal shows it; the run does not use it."""

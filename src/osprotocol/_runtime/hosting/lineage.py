@@ -81,7 +81,7 @@ class Lineage:
         given: list[Any] = []
         closure: list[Any] = []
         if isinstance(coroutine, ContextOperation):
-            given += coroutine.name_and_arguments[1]
+            given += coroutine.call_arguments
         elif inspect.iscoroutine(coroutine):
             given, closure = variables_of_coroutine(coroutine)
             inner = [one for one in (*given, *closure) if issubclass(type(one), Coroutine)]

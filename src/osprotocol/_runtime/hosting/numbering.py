@@ -259,8 +259,7 @@ def _identity_of(value: Any) -> Any:
     if isinstance(value, Workflow):
         return value.name
     if isinstance(value, ContextOperation):
-        name, arguments = value.name_and_arguments
-        return [name, *_identifying(name, arguments)]
+        return [value.call_name, *_identifying(value.call_name, value.call_arguments)]
     if isinstance(value, Coroutine):
         return getattr(value, "__qualname__", type(value).__name__)
     if callable(value) and not isinstance(value, type):

@@ -107,7 +107,7 @@ class FanOut(BranchGroup):
             if attempt.claim.is_over:
                 raise Unwind
             operation = make(number)
-            if not isinstance(operation, ContextOperation) or operation.name_and_arguments[0] in _WITH_CODE:
+            if not isinstance(operation, ContextOperation) or operation.call_name in _WITH_CODE:
                 self.has_code = self.size > 1
             if hosting.get() is not None and not isinstance(operation, ContextOperation):
                 # It may create its own tasks, like the hosted code around it.
