@@ -18,27 +18,27 @@ def await_something_foreign(rig, branch):
 
 def queue_outcome_and_pause(rig, branch):
     rig.scheduler.queue(branch.wait, None)
-    rig.gate.hold("pause")
+    rig.barrier.hold("pause")
 
 
 # Each gives one kind of work to an attempt whose only branch is suspended.
 WORK = {
     "nothing": lambda rig, branch: None,
     "runnable code": lambda rig, branch: rig.scheduler.resolve(branch.wait),
-    "spreading cancel": lambda rig, branch: rig.gate.hold("spreading"),
+    "spreading cancel": lambda rig, branch: rig.barrier.hold("spreading"),
     "busy work": lambda rig, branch: rig.scheduler.expect(is_busy=True, for_outcome=False),
     "foreign await": await_something_foreign,
     "lookup": lambda rig, branch: rig.scheduler.expect(is_busy=False, for_outcome=True),
     "queued outcome": lambda rig, branch: rig.scheduler.queue(branch.wait, None),
     "paused outcome": queue_outcome_and_pause,
-    "branch at the barrier": lambda rig, branch: rig.gate.enqueue(branch),
-    "arrived outcome": lambda rig, branch: OutcomeQueue(rig.journal, rig.gate).add(
+    "branch at the barrier": lambda rig, branch: rig.barrier.enqueue(branch),
+    "arrived outcome": lambda rig, branch: OutcomeQueue(rig.journal, rig.barrier).add(
         Moment(1), branch, Wait(), None, None
     ),
-    "timer": lambda rig, branch: OutcomeQueue(rig.journal, rig.gate).add_timer(1, 0, 0, branch, Wait()),
+    "timer": lambda rig, branch: OutcomeQueue(rig.journal, rig.barrier).add_timer(1, 0, 0, branch, Wait()),
     "moving host": lambda rig, branch: branch.host(SimpleNamespace(may_continue=True)),
     "waiting host": lambda rig, branch: branch.host(SimpleNamespace(may_continue=False)),
-    "halt": lambda rig, branch: rig.gate.halt(),
+    "halt": lambda rig, branch: rig.barrier.halt(),
 }
 IN_FLIGHT = {"busy work", "foreign await"}
 QUEUED = {"queued outcome", "paused outcome"}
@@ -76,7 +76,7 @@ async def test_a_run_that_is_released_during_its_replay_can_continue():
 async def test_a_halted_run_cannot_continue_while_its_rollback_waits():
     branch = await (rig := Rig()).start()
     branch.group = SimpleNamespace(is_rollback=True)
-    rig.gate.halt()
+    rig.barrier.halt()
     assert not rig.pending_work.can_continue
 
 
@@ -88,7 +88,7 @@ async def test_an_awaited_outcome_is_work_besides_slots():
 
 async def test_timers_no_longer_count_once_they_are_not_watched():
     rig = Rig()
-    OutcomeQueue(rig.journal, rig.gate).add_timer(20, 0, 0, BRANCH, Wait())
+    OutcomeQueue(rig.journal, rig.barrier).add_timer(20, 0, 0, BRANCH, Wait())
     before = rig.pending_work.wake_at
     rig.pending_work.watch(None)
     assert (before, rig.pending_work.wake_at) == (20, None)
