@@ -1,4 +1,10 @@
-"""Compares many values with what is read from their JSON, by columns. The notes are those of `RoundTrip`."""
+"""Compares a long list of values with what was read back from their JSON, column by column.
+
+This is the fast path of `RoundTrip` in `roundtrip.py`, and must produce the same *notes*: the facts that JSON lost and
+that loading has to restore (`restoration.py` lists them). A *column* is a list of values with the same role, such as
+one field of all rows, which can be compared with a few calls into C. Only the case in which nothing is lost is handled
+here. Anything else raises `IrregularError`, and `RoundTrip` then compares item by item.
+"""
 
 from __future__ import annotations
 
@@ -21,108 +27,128 @@ from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
 from osprotocol._values.type_metadata import Notes
 
 FLAT: Final = SCALARS | {bytes, date, timedelta, UUID}
-"""The classes whose instances have nothing that `==` does not compare."""
+"""The classes whose instances have nothing that `==` overlooks."""
 
 
 class SameColumns:
-    """Finds the notes on values that come back with the same classes, and of which nothing is lost.
+    """Computes the notes for values that come back with the same classes and lose nothing.
 
     Args:
-        excluding: the classes that keep fields out of JSON.
-        notes_on: gives the notes on one atom and what came back of it; None if something is lost.
+        classes_with_exclusions: the classes that exclude some fields from JSON. They need the slow path.
+        compare_atom: takes a value without parts, such as a datetime, and what was read back for it. It returns the
+            notes, or None if something is lost.
     """
 
-    def __init__(self, excluding: Collection[type], notes_on: Callable[[Any, Any], Notes | None]) -> None:
-        self._excluding, self._notes_on = excluding, notes_on
+    def __init__(
+        self, classes_with_exclusions: Collection[type], compare_atom: Callable[[Any, Any], Notes | None]
+    ) -> None:
+        self._excluding, self._notes_on = classes_with_exclusions, compare_atom
 
-    def compare(self, values: list[Any], backs: list[Any], depth: int) -> list[Notes | None]:
-        """The notes on each value; None for none.
+    def compare(self, values: list[Any], loaded: list[Any], depth: int) -> list[Notes | None]:
+        """Return the notes for each value, with None for a value that needs none.
+
+        Args:
+            values: the original values.
+            loaded: what was read back for each of them, in the same order.
+            depth: how deeply the values are nested.
 
         Raises:
-            IrregularError: one does not come back like that.
+            IrregularError: a value comes back different, or has to be compared by the slow path.
         """
         types = list(map(type, values))
-        if types != list(map(type, backs)) or depth > limits.JSON_DEPTH:
+        if types != list(map(type, loaded)) or depth > limits.JSON_DEPTH:
             raise IrregularError
         if FLAT.issuperset(types):
-            return _equal(values, backs)
-        return columns.by_class(partial(self._of_class, depth + 1), values, backs)
+            return _equal(values, loaded)
+        return columns.by_class(partial(self._of_class, depth + 1), values, loaded)
 
-    def _of_class(self, depth: int, cls: type, values: list[Any], backs: list[Any]) -> list[Notes | None]:
+    def _of_class(self, depth: int, cls: type, values: list[Any], loaded: list[Any]) -> list[Notes | None]:
+        """Return the notes for values that all have the class `cls`."""
         if cls in FLAT or (cls is datetime and _are_plain(values)):
-            return _equal(values, backs)
-        if all(map(is_, values, backs)):
+            return _equal(values, loaded)
+        if all(map(is_, values, loaded)):
             return [None] * len(values)
-        if cls is Decimal and all(map(Decimal.is_finite, values + backs)):
-            return _equal(values, backs)
+        if cls is Decimal and all(map(Decimal.is_finite, values + loaded)):
+            return _equal(values, loaded)
         if cls is list or cls is tuple:
-            return self._sequences(values, backs, depth)
+            return self._sequences(values, loaded, depth)
         if cls in (set, frozenset) and columns.hold_scalars(values):
-            return _equal(values, backs)
+            return _equal(values, loaded)
         if kind_of_class(cls) == "atom":
-            return self._atoms(values, backs)
-        return self._records(cls, values, backs, depth)
+            return self._atoms(values, loaded)
+        return self._records(cls, values, loaded, depth)
 
-    def _atoms(self, values: list[Any], backs: list[Any]) -> list[Notes | None]:
-        found = list(map(self._notes_on, values, backs))
-        if None in found:
+    def _atoms(self, values: list[Any], loaded: list[Any]) -> list[Notes | None]:
+        """Return the notes for values without parts, which are compared one at a time."""
+        all_notes = list(map(self._notes_on, values, loaded))
+        if None in all_notes:
             raise IrregularError
-        return [notes or None for notes in found]
+        return [notes or None for notes in all_notes]
 
-    def _records(self, cls: type, values: list[Any], backs: list[Any], depth: int) -> list[Notes | None]:
-        """The notes on dicts, models or dataclasses of one class."""
+    def _records(self, cls: type, values: list[Any], loaded: list[Any], depth: int) -> list[Notes | None]:
+        """Return the notes for dicts, models or dataclasses of one class."""
         if cls in self._excluding:
             raise IrregularError
         if cls is dict:
-            return self._fields(Table(values), Table(backs), depth)
+            return self._fields(Table(values), Table(loaded), depth)
         table = columns.fields_in(cls, values)
         is_dataclass = cls.__dictoffset__ and not issubclass(cls, BaseModel)
         if is_dataclass and not set(table.dicts[0]).issuperset(flat(map(columns.DICT_OF, values))):
-            raise IrregularError  # an attribute that is no field may be lost
-        notes = self._fields(table, columns.fields_in(cls, backs), depth)
+            raise IrregularError  # An attribute that is not a field may be lost.
+        notes = self._fields(table, columns.fields_in(cls, loaded), depth)
         if issubclass(cls, BaseModel):
-            given = list(map(FIELDS_SET_OF, values))
-            for at in compress(range(len(given)), map(ne, given, map(FIELDS_SET_OF, backs))):
-                notes[at] = {**(notes[at] or {}), "set": sorted(given[at])}
+            # Where a model's set of explicitly set fields comes back different, record the original one.
+            fields_sets = list(map(FIELDS_SET_OF, values))
+            for index in compress(range(len(fields_sets)), map(ne, fields_sets, map(FIELDS_SET_OF, loaded))):
+                notes[index] = {**(notes[index] or {}), "set": sorted(fields_sets[index])}
         return notes
 
-    def _sequences(self, values: list[Any], backs: list[Any], depth: int) -> list[Notes | None]:
+    def _sequences(self, values: list[Any], loaded: list[Any], depth: int) -> list[Notes | None]:
+        """Return the notes for lists or tuples, by comparing all their items as one column."""
         sizes = list(map(len, values))
-        if sizes != list(map(len, backs)):
+        if sizes != list(map(len, loaded)):
             raise IrregularError
-        found = self.compare(flat(values), flat(backs), depth)
+        item_notes = self.compare(flat(values), flat(loaded), depth)
         notes: list[Notes | None] = [None] * len(values)
-        if any(found):
-            for at, items in enumerate(columns.regrouped(found, sizes)):
+        if any(item_notes):
+            for index, items in enumerate(columns.regrouped(item_notes, sizes)):
+                # As in `RoundTrip`, the list of notes ends at the last item that has any, and 0 stands for none.
                 while items and items[-1] is None:
                     items.pop()
                 if items:
-                    notes[at] = {"items": [one or 0 for one in items]}
+                    notes[index] = {"items": [note or 0 for note in items]}
         return notes
 
-    def _fields(self, table: Table, back: Table, depth: int) -> list[Notes | None]:
-        if not (table.has_text_keys and back.has_text_keys) or table.sizes != back.sizes or table.keys != back.keys:
+    def _fields(self, table: Table, loaded_table: Table, depth: int) -> list[Notes | None]:
+        """Return the notes for each row of a table, by comparing its columns with those of the loaded table."""
+        if (
+            not (table.has_text_keys and loaded_table.has_text_keys)
+            or table.sizes != loaded_table.sizes
+            or table.keys != loaded_table.keys
+        ):
             raise IrregularError
         notes: list[Any] = [None] * len(table.dicts)
-        for (keys, values), (_, backs) in zip(table.columns(), back.columns(), strict=True):
-            found = self.compare(values, backs, depth)
-            if any(found):
-                rows = zip(table.beside(list(range(len(notes)))), keys, found, strict=True)
-                for at, key, one in compress(rows, found):
-                    notes[at] = notes[at] or {"fields": {}}
-                    notes[at]["fields"][key] = one
+        for (keys, values), (_, loaded) in zip(table.columns(), loaded_table.columns(), strict=True):
+            column_notes = self.compare(values, loaded, depth)
+            if any(column_notes):
+                rows = zip(table.beside(list(range(len(notes)))), keys, column_notes, strict=True)
+                for row_index, key, note in compress(rows, column_notes):
+                    notes[row_index] = notes[row_index] or {"fields": {}}
+                    notes[row_index]["fields"][key] = note
         return notes
 
 
-def _equal(values: list[Any], backs: list[Any]) -> list[Notes | None]:
-    if values != backs:
+def _equal(values: list[Any], loaded: list[Any]) -> list[Notes | None]:
+    """Return None as the notes of each value if the lists are equal, and raise `IrregularError` otherwise."""
+    if values != loaded:
         raise IrregularError
     return [None] * len(values)
 
 
-def _are_plain(moments: list[datetime]) -> bool:
-    """Whether JSON says all of them: they have no fold, and no zone with a name."""
-    zones = list(map(attrgetter("tzinfo"), moments))
+def _are_plain(datetimes: list[datetime]) -> bool:
+    """Return whether JSON fully describes these datetimes: none has a fold, or a time zone with a name."""
+    zones = list(map(attrgetter("tzinfo"), datetimes))
+    # Most datetimes share a few zone objects, so check each object only once.
     distinct = dict(zip(map(columns.address, zones), zones, strict=True)).values()
     has_name = [zone is not None and zone is not UTC and type(zone) is not TzInfo for zone in distinct]
-    return not any(has_name) and not any(map(attrgetter("fold"), moments))
+    return not any(has_name) and not any(map(attrgetter("fold"), datetimes))

@@ -311,7 +311,14 @@ class Codec(Generic[T]):
         return self._restoring(restore, value, notes) if notes else value  # type: ignore[no-any-return]
 
     def read_members(self, data: bytes | str, notes: Notes) -> tuple[Any, bool]:
-        """As `CompiledType.read`, for a value with a provenance."""
+        """Read JSON so that each union gets the class that the provenance in `notes` names.
+
+        The other notes are not applied. Return the value, and whether the provenance was needed because pydantic alone
+        would have read other classes.
+
+        Raises:
+            InvalidValueError: the data does not fit the type, or a class would come back as another.
+        """
         compiled, provenance = self.prepare(), Provenance(*notes[PROVENANCE])
         try:
             value, needed_provenance = compiled.read(data, provenance, is_exact="exact" in notes)
@@ -405,7 +412,7 @@ class Codec(Generic[T]):
     def _with_metadata(
         self, checked: _Checked, value: Any, classes: set[type], secrets_schema: dict[str, Any] | None
     ) -> bytes:
-        """What is stored: the JSON, followed by its notes and the mark of its declared secrets."""
+        """Return the bytes to store: the JSON, followed by its notes and the locations of its secrets."""
         data = checked.data
         if checked.notes:
             data += metadata_for(checked.notes).encode()

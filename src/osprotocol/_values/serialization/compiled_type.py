@@ -420,6 +420,7 @@ class CompiledType:
         return aliases
 
     def _record(self, node: Node, purpose: Purpose) -> Node:
+        """Adapt the node of a record. For `exact`, keep its constructor from changing the stored fields."""
         config = node.get("config", {})
         self.is_simple &= "allow" not in (node.get("extra_behavior"), config.get("extra_fields_behavior"))
         self.has_own_json |= config.get("ser_json_bytes", "utf8") != "utf8"

@@ -1,4 +1,10 @@
-"""Finds the secrets that the classes in a value declare, for readers who have only its JSON."""
+"""Records where a value has declared secrets, so that they can be redacted without the user's classes.
+
+A class declares a field as secret through its JSON Schema, with ``writeOnly`` or ``format: password``. A server that
+shows a stored value has only its JSON. So the writer adds a *mark* to the value's type metadata: a small JSON Schema
+that flags the secret parts, such as ``{"properties": {"pin": {"writeOnly": true}}}``. The mark does not remove the
+secrets from the stored JSON; `_values/redaction.py` hides them when the value is shown.
+"""
 
 from __future__ import annotations
 
@@ -16,31 +22,41 @@ from osprotocol._values.schemas.reader import Schema
 from osprotocol._values.serialization.compiled_type import compiled_type
 
 _MOST_FIELDS = 32
-"""A mark treats more keys than this alike, so that it does not grow with a large dict."""
+"""If more keys than this hold secrets, one rule covers all keys, so that a mark does not grow with a large dict."""
 
 
 def secrets_of_type(annotation: Any) -> Schema | None:
-    """Return the JSON Schema of a type, if it may declare a secret."""
+    """Return the JSON Schema of a type if it may declare a secret; otherwise None."""
     try:
         return compiled_type(annotation).secrets
-    except Exception:  # noqa: BLE001 - it runs the class's own hooks, and a value that is only shown needs no schema
+    # Compiling runs the class's own hooks, and a value that is only shown needs no schema.
+    except Exception:  # noqa: BLE001
         return None
 
 
 @lru_cache(maxsize=512)
 def schema_with_secrets(cls: type) -> Schema | None:
-    """As `secrets_of_type`, for a class with fields; None for any other."""
+    """Return the JSON Schema of a class with fields if it may declare a secret; None for any other class."""
     has_fields = issubclass(cls, BaseModel) or is_dataclass(cls) or hasattr(cls, "_fields") or is_typeddict(cls)
     return secrets_of_type(cls) if has_fields else None
 
 
 def marked(text: str, value: Any, schema: Schema | None = None) -> str:
-    """Return the JSON of a value with a mark on what its classes, and the schema of its type, declare as secret."""
+    """Return the JSON text of a value, with a mark for its declared secrets if it has any.
+
+    Args:
+        text: the value's JSON, with or without type metadata.
+        value: the original value, whose classes may declare secrets.
+        schema: the JSON Schema of the value's declared type, which may declare further ones.
+    """
     return with_mark(text, _schema_of_masks(masked(value, hide(from_json(text), schema))))
 
 
 def masked(value: Any, data: Any) -> Any:
-    """Return the JSON data of a value, without the secrets that the classes of its parts declare."""
+    """Return the JSON `data` of a value with `MASK` in place of each secret that the value's classes declare.
+
+    The value and its data are walked side by side, because only the value knows the class of each part.
+    """
     cls: type = type(value)
     data = hide(data, schema_with_secrets(cls))
     if isinstance(value, RootModel):
@@ -49,25 +65,28 @@ def masked(value: Any, data: Any) -> Any:
         return data
     parts = dict(parts_of(value))
     if isinstance(data, list):
-        return [masked(parts.get(index), one) for index, one in enumerate(data)]
-    if kind_of(value) == "mapping":  # JSON has turned the keys into text
+        return [masked(parts.get(index), item) for index, item in enumerate(data)]
+    if kind_of(value) == "mapping":  # JSON has turned the keys into strings, so also match them by position.
         parts = dict(zip(data, parts.values(), strict=False)) | parts
     for name, field in getattr(cls, "__pydantic_fields__", {}).items():
         parts.setdefault(field.serialization_alias, parts.get(name))
-    return {key: masked(parts.get(key), one) for key, one in data.items()}
+    return {key: masked(parts.get(key), field_data) for key, field_data in data.items()}
 
 
 def _schema_of_masks(*values: Any) -> Schema:
-    """Return a JSON Schema that marks what is masked in any of these values. Items count alike: edits move them."""
+    """Return a JSON Schema that flags every place at which any of these JSON values has `MASK`.
+
+    All items of a list share one rule, because an edit may reorder them. The schema is empty if nothing is masked.
+    """
     if MASK in values:
         return ALL_SECRET
     parts_by_key = dict[str, list[Any]]()
-    for key, part in (pair for one in values if isinstance(one, dict) for pair in one.items()):
+    for key, part in (pair for value in values if isinstance(value, dict) for pair in value.items()):
         parts_by_key.setdefault(key, []).append(part)
     fields = {key: inner for key, parts in parts_by_key.items() if (inner := _schema_of_masks(*parts))}
-    items = [item for one in values if isinstance(one, list) for item in one]
-    found = {"properties": fields, "items": items and _schema_of_masks(*items)}
+    items = [item for value in values if isinstance(value, list) for item in value]
+    schema = {"properties": fields, "items": items and _schema_of_masks(*items)}
     if len(fields) > _MOST_FIELDS:
-        alike = _schema_of_masks(*(part for key in fields for part in parts_by_key[key]))
-        found |= {"properties": {}, "additionalProperties": alike}
-    return {word: inner for word, inner in found.items() if inner}
+        shared_schema = _schema_of_masks(*(part for key in fields for part in parts_by_key[key]))
+        schema |= {"properties": {}, "additionalProperties": shared_schema}
+    return {keyword: inner for keyword, inner in schema.items() if inner}

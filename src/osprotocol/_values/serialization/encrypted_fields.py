@@ -1,8 +1,13 @@
-"""Keeps fields encrypted in a record that is written by the values of its fields, without its class's serializers.
+"""Keeps fields encrypted when a record is written without its class's serializers.
 
-That is how a message is written, and a dataclass wherever no type is declared. Its receiver may declare another type,
-so a serializer that only changes a notation, or that loses something, must not apply. Two kinds do apply: one whose
-output differs each time, and one for text that the record's class reads back.
+Users encrypt a field by giving it a pydantic serializer. But a record (a model or a dataclass) in a message is written
+from the values of its fields, and so is a dataclass wherever no type is declared. The receiver may declare another
+type, so a serializer that only changes the notation, or that loses something, must not be applied.
+
+Nothing identifies a serializer as encrypting, so two heuristics decide. A serializer is applied if its output differs
+between two calls, as ciphertext with a random nonce does. It is also applied if it changes a string or bytes, and the
+record's class reads the original back from the result. So a reversible change of notation in a string is applied
+although it encrypts nothing, and a deterministic encryption of a number is missed, which stores the number in clear.
 """
 
 from __future__ import annotations
@@ -20,53 +25,70 @@ from osprotocol._values.serialization.compiled_type import CompiledType, compile
 
 @lru_cache(maxsize=512)
 def may_encrypt(cls: type) -> bool:
-    """Return whether it is the class of a record with serializers of the user's."""
+    """Return whether a class is a record with user-defined serializers, any of which might encrypt."""
     try:
         return kind_of_class(cls) == "record" and compiled_type(cls).has_user_serializers
-    except Exception:  # noqa: BLE001 - it runs the class's own hooks, and its fields may have a JSON form all the same
+    # Compiling runs the class's own hooks. If that fails, the fields may still have a JSON form.
+    except Exception:  # noqa: BLE001
         return False
 
 
 def with_encrypted_fields(record: Any, data: Any) -> Any:
-    """Return the `data` of a record's fields, with the parts that its class encrypts in their serialized form."""
+    """Return `data`, the unserialized fields of a record, with each part that its class encrypts as ciphertext."""
     compiled = compiled_type(type(record))
     first, second = (
         compiled.serializer.to_python(record, mode="json", by_alias=False, fallback=to_data, warnings=False)
         for _ in range(2)
     )
+    # `certain` takes only the parts that differ between the two serializations; `likely` also takes changed strings.
     certain, likely = (_overlay(data, first, second, with_text=with_text) for with_text in (False, True))
     if isinstance(record, RootModel):
         return certain if _lost_fields(compiled, record, likely) else likely
     if not isinstance(certain, dict) or certain.keys() != data.keys():
-        return certain  # the record is encrypted as a whole
-    texts = {name: likely[name] for name in data if likely[name] is not data[name]}
-    while texts and (lost := _lost_fields(compiled, record, certain | texts) & texts.keys()):
-        texts = {name: text for name, text in texts.items() if name not in lost}
-    return certain | texts
+        return certain  # The record is encrypted as a whole.
+    text_by_name = {name: likely[name] for name in data if likely[name] is not data[name]}
+    # Drop the candidates that the class does not read back. Repeat, because one rejected field hides the others.
+    while text_by_name and (unreadable := _lost_fields(compiled, record, certain | text_by_name) & text_by_name.keys()):
+        text_by_name = {name: text for name, text in text_by_name.items() if name not in unreadable}
+    return certain | text_by_name
 
 
 def with_random_parts(data: Any, first: Any, second: Any) -> Any:
-    """Return data with the parts of `first` that differ in a `second` serialization, as most ciphertexts do."""
+    """Return `data` with those parts taken from the serialization `first` that differ in the serialization `second`.
+
+    Both are serializations of the same value, so a part that differs is probably ciphertext.
+    """
     return _overlay(data, first, second, with_text=False)
 
 
 def _overlay(data: Any, first: Any, second: Any, *, with_text: bool) -> Any:
-    """Return data with the parts replaced in which two serialized forms differ; the same object if there are none.
+    """Return `data` with some parts taken from `first`, or the same object if there are none.
 
-    `with_text` also replaces each text that they have changed.
+    Args:
+        data: the unserialized data.
+        first: a serialization of the same value.
+        second: another serialization. Each part in which it differs from `first` is taken.
+        with_text: also take each string or bytes value that serializing has changed.
     """
-    keys = _common_keys(data, first, second)
-    if not keys:
+    serialized_key_by_key = _common_keys(data, first, second)
+    if not serialized_key_by_key:
         is_changed_text = with_text and isinstance(data, str | bytes) and data != first
         return first if is_changed_text or to_json(first) != to_json(second) else data
-    parts = {key: _overlay(data[key], first[at], second[at], with_text=with_text) for key, at in keys.items()}
+    parts = {
+        key: _overlay(data[key], first[serialized_key], second[serialized_key], with_text=with_text)
+        for key, serialized_key in serialized_key_by_key.items()
+    }
     if all(part is data[key] for key, part in parts.items()):
         return data
     return data | parts if isinstance(data, dict) else list(parts.values())
 
 
 def _common_keys(data: Any, first: Any, second: Any) -> dict[Any, Any]:
-    """Map each key or index of a container to that of the same part in both serialized forms."""
+    """Map each key or index of `data` to the key of the same part in both serializations.
+
+    The result is empty if the three are not containers of the same shape. Keys can differ because JSON turns them into
+    strings.
+    """
     if not type(data) is type(first) is type(second):
         return {}
     if isinstance(data, list) and len(data) == len(first) == len(second):
@@ -78,13 +100,17 @@ def _common_keys(data: Any, first: Any, second: Any) -> dict[Any, Any]:
 
 
 def _lost_fields(compiled: CompiledType, record: Any, data: Any) -> set[str]:
-    """Return the fields that the class of a record does not read back from this data."""
+    """Return the names of the fields that a record's class does not read back unchanged from `data`.
+
+    If validation fails, these are the rejected fields, or all fields if the error does not say which.
+    """
     fields = fields_of(record)
     try:
-        back = fields_of(compiled.usual.validate_json(to_json(data, fallback=to_data)))
+        loaded_fields = fields_of(compiled.usual.validate_json(to_json(data, fallback=to_data)))
     except ValidationError as error:
         rejected = {str(problem["loc"][0]) for problem in error.errors() if problem["loc"]}
         return rejected if rejected and rejected <= fields.keys() else set(fields)
-    except Exception:  # noqa: BLE001 - a validator of the user's may raise anything
+    # The user's validators may raise anything.
+    except Exception:  # noqa: BLE001
         return set(fields)
-    return {name for name, part in fields.items() if canonical(part) != canonical(back.get(name))}
+    return {name for name, part in fields.items() if canonical(part) != canonical(loaded_fields.get(name))}

@@ -1,6 +1,8 @@
-"""The serialized form of a value of which only an excerpt is stored, such as the argument of a failed step.
+"""Applies the user's serializers to a value of which only an excerpt is stored, such as a failed step's argument.
 
-A field that encrypts itself does so in its serializer. What has no serializer of the user's is left to `plain`.
+An *excerpt* is a shortened rendering of a value for people to read. It is stored, so it must not reveal what the
+value's own JSON would hide: a field that a serializer encrypts, or one that is excluded. Parts without such rules are
+returned unchanged, for `plain` to render later.
 """
 
 from __future__ import annotations
@@ -18,12 +20,14 @@ from osprotocol._values.serialization.compiled_type import CompiledType, compile
 from osprotocol._values.serialization.substitution import replace_parts
 
 _WHAT = "an argument"
+"""How an error from `replace_parts` names the value."""
 
 
 def serialized_form(value: Any, annotation: Any = Any) -> Any:
-    """Return a value with each part as the user's serializers write it; the same object if there are none.
+    """Return a value with each part as the user's serializers write it, or the same object if there are none.
 
-    A part that they cannot write is shown by the name of its class, since it may have text that they would encrypt.
+    The serializers are those of the declared type `annotation`, or else those of the classes in the value. A part that
+    they cannot write is replaced by its `placeholder`, since it may contain text that they would have encrypted.
     """
     if value is None:
         return None
@@ -34,12 +38,17 @@ def serialized_form(value: Any, annotation: Any = Any) -> Any:
         return value
     try:
         return replace_parts(value, _serializes_itself, _written_by_class, _WHAT)
-    except Exception:  # noqa: BLE001 - it may contain itself, and a copy runs the hooks of its class
+    # The value may contain itself, and copying a part runs the hooks of its class.
+    except Exception:  # noqa: BLE001
         return placeholder(value)
 
 
 def may_be_encrypted(value: Any, annotation: Any = Any) -> bool:
-    """Return whether the serialized form of a value lacks one of its texts, or differs each time."""
+    """Return whether the user's serializers seem to encrypt some part of a value.
+
+    They do if the serialized form lacks one of the value's strings, or differs between two calls. This errs on the side
+    of True: a serializer that only converts a string to upper case counts too.
+    """
     form = serialized_form(value, annotation)
     if form is value:
         return False
@@ -47,25 +56,28 @@ def may_be_encrypted(value: Any, annotation: Any = Any) -> bool:
 
 
 def _texts_in(value: Any) -> set[str]:
+    """Return all strings and bytes in a value, as `plain` renders them."""
     return {plain(part) for level, _ in levels_of(value) for part in level if type(part) in (str, bytes)}
 
 
 def placeholder(value: Any) -> str:
-    """Return what stands for a value that must not be shown."""
+    """Return the text that replaces a value which must not be shown, such as ``<Account>``."""
     return f"<{type(value).__name__}>"
 
 
 def _with_serializers(annotation: Any) -> CompiledType | None:
-    """Return the compiled form of a type, if the user has changed what is written of it."""
+    """Return the compiled form of a type if it has user-defined serializers or excluded fields; otherwise None."""
     try:
         compiled = compiled_type(annotation)
-    except Exception:  # noqa: BLE001 - it runs the type's own hooks, and a step's parameter may have any type
+    # Compiling runs the type's own hooks, and a step's parameter may have any type.
+    except Exception:  # noqa: BLE001
         return None
     return compiled if compiled.has_user_serializers or compiled.excluded else None
 
 
 @lru_cache(maxsize=512)
 def _serializes_itself(cls: type) -> bool:
+    """Return whether a class is a record or named tuple with user-defined serializers or excluded fields."""
     has_fields = kind_of_class(cls) == "record" or (issubclass(cls, tuple) and hasattr(cls, "_fields"))
     return has_fields and _with_serializers(cls) is not None
 
@@ -75,10 +87,10 @@ def _written_by_class(record: Any, path: str) -> Any:
 
 
 def _written(compiled: CompiledType, value: Any) -> Any:
-    """Return the JSON data that a type writes of a value."""
-    # Binary data fails unless a serializer takes it, so the second try has its description instead.
+    """Return the JSON data that a type's serializers write for a value, or its `placeholder` if they fail."""
+    # Binary data fails unless a serializer handles it, so the second try replaces it with a description.
     for is_withheld in (_is_secret_or_lazy, lambda cls: _is_secret_or_lazy(cls) or cls is bytes):
-        with suppress(Exception):  # a serializer of the user's may raise anything
+        with suppress(Exception):  # The user's serializers may raise anything.
             # Without "error", pydantic would skip the serializers where a value does not have the declared type.
             return compiled.serializer.to_python(
                 replace_parts(value, is_withheld, _stand_in, _WHAT),
@@ -91,11 +103,12 @@ def _written(compiled: CompiledType, value: Any) -> Any:
 
 
 def _is_secret_or_lazy(cls: type) -> bool:
-    """Return whether a serializer must not get an instance: it might reveal a secret, or consume an iterator."""
+    """Return whether instances of a class are secrets or iterators, which a serializer might reveal or consume."""
     return hasattr(cls, "get_secret_value") or is_lazy(cls)
 
 
 def _stand_in(part: Any, path: str) -> Any:
+    """Return a harmless substitute for a part that is withheld from serializers: a masked secret or a description."""
     if hasattr(type(part), "get_secret_value"):
         return type(part)(MASK)
     return plain(part).encode() if type(part) is bytes else plain(part)

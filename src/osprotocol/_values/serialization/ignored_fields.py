@@ -1,4 +1,12 @@
-"""The fields of stored JSON that today's type ignores. pydantic drops them without a word."""
+"""Finds the fields of a stored value that the current version of its type no longer reads.
+
+pydantic silently drops unknown keys. If a field is removed or renamed while a run is in progress, the stored value
+would vanish unnoticed, and a renamed field would take its default instead. The runtime uses this module to detect that
+when it loads stored values.
+
+`ignored_fields` lists the keys that have no effect. `renamed_fields` and `renamed_keys` look for the signs of a rename.
+A *record* is a model or a dataclass, and the *provenance* is the stored note on the classes that wrote a value.
+"""
 
 from __future__ import annotations
 
@@ -18,31 +26,52 @@ from osprotocol._values.type_metadata import metadata_for, without_metadata
 from osprotocol.errors import OSProtocolError
 
 _Field: TypeAlias = tuple[dict[str, Any], str]
-"""An object in the JSON, and one of its keys."""
+"""The location of a stored field: a JSON object and one of its keys."""
 
 _MOST_FIELDS = 20
+"""How many candidate fields `ignored_fields` probes. Each probe loads the whole value again."""
 _PROBE = {"no type expects this": [[0]]}
+"""A value that no real field holds, which `_is_read` puts in a field to see whether anything reads it."""
 
 
 def ignored_fields(codec: Codec[Any], data: bytes, value: Any) -> dict[str, Any]:
-    """By path, the stored values that have no effect on the `value` that was loaded from `data`."""
+    """Return, by path, the stored fields that have no effect on the `value` that was loaded from `data`.
+
+    The candidates are the keys that disappear when the value is written again. Each is then probed, because an alias or
+    a validator may read it under another name. All items of a list share one path, such as ``$.items[].price``.
+    """
     stored, metadata = without_metadata(data), metadata_for(provenance_of(data).as_notes())
     try:
-        written = _written(codec, stored) if codec.prepare().has_iterables else codec.write(value)
+        # Writing `value` would consume its iterators, so in that case a fresh copy is loaded.
+        rewritten = _written(codec, stored) if codec.prepare().has_iterables else codec.write(value)
     except OSProtocolError:
-        return {}  # a validator has made something else of it than JSON can hold, so there is nothing to compare
-    if written == stored:
+        return {}  # A validator has produced something that JSON cannot hold, so there is nothing to compare.
+    if rewritten == stored:
         return {}
-    tree, missing = from_json(stored), dict[str, _Field]()
-    for path, (holder, key) in _missing(tree, from_json(written), "$"):
-        if path not in missing or missing[path][0][key] is None:
-            missing[path] = holder, key
-    unread = (item for item in islice(missing.items(), _MOST_FIELDS) if not _is_read(codec, tree, *item[1], metadata))
-    return {path: holder[key] for path, (holder, key) in unread}
+    tree, location_by_path = from_json(stored), dict[str, _Field]()
+    for path, (parent, key) in _missing(tree, from_json(rewritten), "$"):
+        # Among the items of a list, prefer one in which the field is not null.
+        if path not in location_by_path or location_by_path[path][0][key] is None:
+            location_by_path[path] = parent, key
+    unread = (
+        entry
+        for entry in islice(location_by_path.items(), _MOST_FIELDS)
+        if not _is_read(codec, tree, *entry[1], metadata)
+    )
+    return {path: parent[key] for path, (parent, key) in unread}
 
 
 class Rename(NamedTuple):
-    """Stored fields that the class `owner` ignores, beside fields of it that took their defaults."""
+    """A suspected rename: a class ignores stored keys, while other fields of the class were not in the stored data.
+
+    Attributes:
+        path: where the record is in the value.
+        owner: the name of the class, for messages.
+        lost: the stored keys that no field reads.
+        keys_by_defaulted: for each field that was absent and so took its default, the keys that it reads.
+        is_proven: whether the lost keys are known to have been fields of the type. A proven rename stops the run, and
+            any other causes a warning.
+    """
 
     path: str
     owner: str
@@ -52,68 +81,84 @@ class Rename(NamedTuple):
 
 
 def renamed_fields(
-    codec: Codec[Any], data: str | bytes, value: Any, written: Provenance, *, is_received: bool
+    codec: Codec[Any], data: str | bytes, value: Any, provenance: Provenance, *, is_received: bool
 ) -> Iterator[Rename]:
-    """What looks like a rename in a `value` that was loaded from `data`. The keys of received JSON prove nothing."""
+    """Yield the suspected renames in the models and dataclasses of a stored value.
+
+    For example, the stored object has ``opted_out``, which nothing reads, and lacks ``unsubscribed``, which has a
+    default. Removing one field and adding an unrelated one looks the same, so a person can accept the change.
+
+    Args:
+        codec: the codec of the current type.
+        data: the stored JSON.
+        value: the value that was loaded from `data`.
+        provenance: describes the type that wrote the value, or that first received it.
+        is_received: whether the value is a message or an answer. A sender may add any keys, so those prove nothing.
+    """
     compiled = codec.prepare()
     tree = from_json(data)
-    metadata = metadata_for(written.as_notes())
+    metadata = metadata_for(provenance.as_notes())
     with suppress(OSProtocolError):
         if not compiled.has_iterables and from_json(codec.write(value)) == tree:
             return
     members = compiled.members
     for path, record, stored in _distinct_records(members, value, tree):
-        old = _old_class(members, name_of(type(record)), stored, written, is_received=is_received)
-        rename = _possible_rename(path, record, members.fields_by_class[type(record)], stored, old)
+        old_class = _old_class(members, name_of(type(record)), stored, provenance, is_received=is_received)
+        rename = _possible_rename(path, record, members.fields_by_class[type(record)], stored, old_class)
         if not rename.keys_by_defaulted:
             continue
         extras = getattr(record, "__pydantic_extra__", None) or ()
         with_values = (key for key in rename.lost if stored[key] is not None)
+        # Report only if a non-null value is really dropped, or ends up as an extra field.
         if any(key in extras or not _is_read(codec, tree, stored, key, metadata) for key in with_values):
             yield rename
 
 
 class _OldClass(NamedTuple):
-    """The keys that the class of a record had when it was stored, and whether they are more than a guess."""
+    """The keys that a record's class had when the record was stored, and whether they are more than a guess."""
 
     keys: set[str]
     is_proven: bool
 
 
 def _old_class(
-    members: Members, name: str, stored: dict[str, Any], written: Provenance, *, is_received: bool
+    members: Members, name: str, stored: dict[str, Any], provenance: Provenance, *, is_received: bool
 ) -> _OldClass:
-    has_type = bool(written.checksum)
-    if name in written.keys_by_class:
-        return _OldClass(set(written.keys_by_class[name]), is_proven=has_type)
+    """Return the keys that the class called `name` had when the JSON object `stored` was written."""
+    # The checksum is empty if no declared type wrote or received the value.
+    has_type = bool(provenance.checksum)
+    if name in provenance.keys_by_class:
+        return _OldClass(set(provenance.keys_by_class[name]), is_proven=has_type)
     if not is_received:
+        # The provenance omits the keys of a class whose JSON has exactly one key for each field.
         return _OldClass(set(stored), is_proven=has_type)
     # The class may have been renamed too.
-    removed = written.keys_by_class.keys() - members.keys_by_class.keys()
-    if keys := {key for old_name in removed for key in written.keys_by_class[old_name]}:
+    removed = provenance.keys_by_class.keys() - members.keys_by_class.keys()
+    if keys := {key for old_name in removed for key in provenance.keys_by_class[old_name]}:
         return _OldClass(keys, is_proven=has_type)
     return _OldClass(set(stored), is_proven=False)
 
 
 def _possible_rename(
-    path: str, record: Any, fields: dict[str, Field], stored: dict[str, Any], old: _OldClass
+    path: str, record: Any, fields: dict[str, Field], stored: dict[str, Any], old_class: _OldClass
 ) -> Rename:
-    """The stored keys that no field reads, and the new fields that have defaults. There may be none of either."""
-    read = {key for field in fields.values() for key in field.keys}
-    lost = sorted(old.keys.intersection(stored) - read)
-    if not old.is_proven:
-        lost = [key for key in lost if not hasattr(record, key)]  # it may be computed, or an extra
-    known = old.keys.union(stored)
+    """Return the stored keys that no field reads, and the new fields with defaults. Either may be empty."""
+    read_keys = {key for field in fields.values() for key in field.keys}
+    lost = sorted(old_class.keys.intersection(stored) - read_keys)
+    if not old_class.is_proven:
+        # A key that the record has as an attribute may be a computed or an extra field.
+        lost = [key for key in lost if not hasattr(record, key)]
+    old_keys = old_class.keys.union(stored)
     defaulted = {
         name: field.keys
         for name, field in fields.items()
-        if field.schema["type"] == "default" and known.isdisjoint(field.keys)
+        if field.schema["type"] == "default" and old_keys.isdisjoint(field.keys)
     }
-    return Rename(path, name_of(type(record)), lost, defaulted, old.is_proven)
+    return Rename(path, name_of(type(record)), lost, defaulted, old_class.is_proven)
 
 
 def _distinct_records(members: Members, value: Any, tree: Any) -> Iterator[tuple[str, Any, dict[str, Any]]]:
-    """The models and dataclasses in a value; only the first of those with the same class, keys and nulls."""
+    """Yield the models and dataclasses from `_records`, but only the first with the same class, keys and nulls."""
     seen = set()
     for path, record, stored in _records(members, value, tree, "$"):
         if type(record) not in members.fields_by_class:
@@ -125,18 +170,22 @@ def _distinct_records(members: Members, value: Any, tree: Any) -> Iterator[tuple
 
 
 def renamed_keys(codec: Codec[Any], data: str | bytes, value: Any) -> Iterator[Rename]:
-    """Likewise in TypedDicts, for which no stored value has a proof."""
+    """Yield the suspected renames in the TypedDicts of a `value` that was loaded from `data`.
+
+    A dict is suspect if it has lost a stored key with a non-null value, and lacks an optional key. Dicts do not know
+    their TypedDict, so the closest fit among those of the type is assumed. No such rename is proven.
+    """
     members = codec.prepare().members
     for path, record, stored in _records(members, value, from_json(data), "$"):
         if isinstance(record, dict) and len(record) < len(stored):
-            lost = [key for key, one in stored.items() if key not in record and one is not None]
-            fitting = (keys - record.keys() for keys in members.typed_dicts if keys >= record.keys())
-            if lost and (absent := min(fitting, key=len, default=None)):
+            lost = [key for key, stored_value in stored.items() if key not in record and stored_value is not None]
+            absent_key_sets = (keys - record.keys() for keys in members.typed_dicts if keys >= record.keys())
+            if lost and (absent := min(absent_key_sets, key=len, default=None)):
                 yield Rename(path, "its TypedDict", lost, {key: [key] for key in sorted(absent)}, is_proven=False)
 
 
 def _records(members: Members, value: Any, data: Any, path: str) -> Iterator[tuple[str, Any, dict[str, Any]]]:
-    """The models, dataclasses and dicts in a value, each with the object that it was read from."""
+    """Yield each model, dataclass and dict in a value, as (path, instance, JSON object that it was read from)."""
     if isinstance(value, RootModel):
         yield from _records(members, value.root, data, path)
     elif isinstance(data, dict) and type(value) in members.fields_by_class:
@@ -151,36 +200,54 @@ def _records(members: Members, value: Any, data: Any, path: str) -> Iterator[tup
     elif isinstance(data, dict | list):
         if isinstance(value, dict) and isinstance(data, dict):
             yield path, value, data
+        # Match parts by position where the key does not match, since JSON turns keys into strings.
         in_order = chain(data.values() if isinstance(data, dict) else data, repeat(None))
-        for (key, part), inner in zip(parts_of(value), in_order, strict=False):
-            stored, step = (data.get(key, inner), f".{key}") if isinstance(data, dict) else (inner, "[]")
-            yield from _records(members, part, stored, path + step)
+        for (key, part), by_position in zip(parts_of(value), in_order, strict=False):
+            stored, path_suffix = (
+                (data.get(key, by_position), f".{key}") if isinstance(data, dict) else (by_position, "[]")
+            )
+            yield from _records(members, part, stored, path + path_suffix)
 
 
-def _missing(stored: Any, written: Any, path: str) -> Iterator[tuple[str, _Field]]:
-    if isinstance(stored, dict) and isinstance(written, dict):
+def _missing(stored: Any, rewritten: Any, path: str) -> Iterator[tuple[str, _Field]]:
+    """Yield the path and location of each key that the stored JSON has and the rewritten JSON lacks."""
+    if isinstance(stored, dict) and isinstance(rewritten, dict):
         for key, part in stored.items():
-            if key in written:
-                yield from _missing(part, written[key], f"{path}.{key}")
+            if key in rewritten:
+                yield from _missing(part, rewritten[key], f"{path}.{key}")
             else:
                 yield f"{path}.{key}", (stored, key)
-    elif isinstance(stored, list) and isinstance(written, list):
-        for part, other in zip(stored, written, strict=False):
-            yield from _missing(part, other, f"{path}[]")
+    elif isinstance(stored, list) and isinstance(rewritten, list):
+        for part, rewritten_part in zip(stored, rewritten, strict=False):
+            yield from _missing(part, rewritten_part, f"{path}[]")
 
 
-def _is_read(codec: Codec[Any], tree: Any, holder: dict[str, Any], key: str, metadata: str) -> bool:
-    """Whether an alias or a validator reads a field under another name: then another value in it has an effect."""
-    original, value = to_json(tree) + metadata.encode(), holder[key]
-    holder[key] = _PROBE
+def _is_read(codec: Codec[Any], tree: Any, parent: dict[str, Any], key: str, metadata: str) -> bool:
+    """Return whether anything reads a stored key, for example an alias or a validator.
+
+    The value is loaded once as it is, and once with `_PROBE` at that key. The key is read if the results differ, or if
+    loading fails.
+
+    Args:
+        codec: the codec of the current type.
+        tree: the whole parsed JSON. It is changed briefly, and then restored.
+        parent: the object in `tree` that has the key.
+        key: the key to probe.
+        type_metadata: appended to the JSON, so that unions read the same classes as before.
+    """
+    original, value = to_json(tree) + metadata.encode(), parent[key]
+    parent[key] = _PROBE
     probed = to_json(tree) + metadata.encode()
-    holder[key] = value
+    parent[key] = value
     try:
-        usual = _written(codec, original)
-        return _written(codec, probed) != usual and _written(codec, original) == usual  # a default may be random
-    except Exception:  # noqa: BLE001 - a validator of the user's may raise anything at the probe
+        baseline = _written(codec, original)
+        # The second comparison rules out a difference that comes from a random default.
+        return _written(codec, probed) != baseline and _written(codec, original) == baseline
+    # The user's validators may raise anything when they see the probe.
+    except Exception:  # noqa: BLE001
         return True
 
 
 def _written(codec: Codec[Any], data: bytes) -> bytes:
+    """Load stored JSON and write it again, which leaves only what the current type reads."""
     return codec.write(codec.load(data))

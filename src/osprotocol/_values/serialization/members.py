@@ -1,4 +1,13 @@
-"""The models and dataclasses that a type declares, and which member of a union reads a stored record."""
+"""Indexes the classes that a type declares, and makes its unions read each record as the class that was written.
+
+JSON does not name classes. If ``Cat`` and ``Dog`` have the same fields, pydantic reads ``Cat | Dog`` as a ``Cat`` even
+if a ``Dog`` was stored. To prevent that, a stored value has a `Provenance`, whose *layout* says which class was where
+(`provenance.py` describes the format). `Members.tag` uses it to put the name of the class into each parsed JSON object,
+and a schema from `with_tags` accepts a tagged object only as that class.
+
+A *record* is a model or a dataclass. A *node* is a dict in pydantic's core schema. The *choices* for a part of a value
+are all the nodes that could read it.
+"""
 
 from __future__ import annotations
 
@@ -15,32 +24,40 @@ from osprotocol._values.serialization.provenance import ITEMS, KEYS, ORDER, Prov
 from osprotocol.errors import InvalidValueError
 
 _Place: TypeAlias = tuple[Any, list[Node]]
-"""A part of JSON data, and the schemas that may read it."""
+"""A part of parsed JSON, and the nodes that may read it."""
 
 TAG: Final = "$osprotocol class"
-"""The key that names the class of an object while it is read. It is never stored."""
+"""The key that names the class of a JSON object while it is being read. It is never stored."""
 _READ: Final = [key for key in INNER if key != "serialization"]
+"""The keys under which a node holds the nodes that are used for reading."""
 _CLASSES: Final = ("model", "dataclass")
+"""The node types of records."""
 _OBJECTS: Final = (*_CLASSES, "typed-dict", "dict", "any")
+"""The node types that can read a JSON object."""
 
 
 class Field(NamedTuple):
-    """The keys in JSON by which a field is read, and its schema."""
+    """One field of a record: all JSON keys that it may be read from, and its node."""
 
     keys: list[str]
     schema: Node
 
 
 class Members:
-    """What a core schema says of its records.
+    """An index of the records and unions in one core schema.
 
     Attributes:
-        keys_by_class: the keys in JSON that the classes of each name read.
+        fields_by_class: the fields of each record class, by name.
+        keys_by_class: the JSON keys that each class reads, by the class's stored name. Classes that share a name share
+            an entry.
         typed_dicts: the keys of each TypedDict.
-        irregular: the classes whose JSON may have other keys than one for each field.
-        rivals: the classes that have an alternative in a union.
-        lookalikes: the pairs of classes in a union that no `TAG` tells apart.
-        checksum: changes with the names of classes, fields and rivals.
+        irregular: the names of the classes whose JSON may not have exactly one key per field, because of excluded,
+            computed or extra fields, or a serializer.
+        rivals: the names of the classes that compete in a union with another member that reads JSON objects.
+        lookalikes: the ordered pairs of classes in a union that a `TAG` cannot distinguish, such as two classes with
+            the same name, or two named tuples.
+        checksum: changes whenever the class names, their keys or the `rivals` do. It is stored with values, so that a
+            replay can tell whether the type has changed.
     """
 
     def __init__(self, schema: Node) -> None:
@@ -58,13 +75,16 @@ class Members:
         self.checksum = f"{crc32(to_json([sorted(self.keys_by_class.items()), self.rivals])):x}"
 
     def _unions_in(self, nodes: list[Node]) -> Iterator[list[Node]]:
-        """Each group of schemas that compete for the same part of a value."""
+        """Yield each group of nodes that compete for the same part of a value."""
         for node in nodes:
             if node.get("type") == "union":
                 yield from self._alternatives([node], set())
 
     def _choices(self, nodes: Iterable[Node], with_roots: bool = False) -> Iterator[Node]:
-        """The schemas behind unions, references, defaults and validators."""
+        """Yield the nodes that actually read a value, looking through unions, references, defaults and validators.
+
+        A root model is looked through too. `with_roots` also yields its own node.
+        """
         for node in nodes:
             inner = [node.get(key) for key in ("schema", "choices", "lax_schema", "json_schema")]
             if "schema_ref" in node:
@@ -73,81 +93,125 @@ class Members:
             yield from (node,) if node.get("root_model") and with_roots else ()
 
     def _alternatives(self, nodes: Iterable[Node], seen: set[int]) -> Iterator[list[Node]]:
-        choices = [one for one in self._choices(nodes, with_roots=True) if id(one) not in seen]
-        yield choices
-        for key in ("items_schema", "values_schema") if len(choices) > 1 else ():  # as in list[A] | list[B]
-            yield from self._alternatives(nodes_in([one.get(key) for one in choices]), seen | set(map(id, choices)))
+        """Yield the choices of some nodes as one group, followed by the groups that compete for their items.
 
-    def reject_guess(self, what: str, written: Mapping[str, int], value: Any) -> None:
-        """Raise `InvalidValueError` if a value has fewer of a member than a `census` says, and more of a lookalike."""
-        (gains := census(value)).subtract(written)
+        `seen` holds the ids of the choices on the levels above, so that recursive types end.
+        """
+        choices = [choice for choice in self._choices(nodes, with_roots=True) if id(choice) not in seen]
+        yield choices
+        # The items of competing containers compete too, as in list[A] | list[B].
+        for key in ("items_schema", "values_schema") if len(choices) > 1 else ():
+            yield from self._alternatives(
+                nodes_in([choice.get(key) for choice in choices]), seen | set(map(id, choices))
+            )
+
+    def reject_guess(self, what: str, count_by_class: Mapping[str, int], value: Any) -> None:
+        """Reject a value in which a union seems to have replaced a class by one of its `lookalikes`.
+
+        No tag can prevent such a swap, so it is detected by counting: the value has fewer instances of one class of a
+        pair than before, and more of the other. Two swaps that cancel out are not noticed.
+
+        Args:
+            what: how the error names the value.
+            count_by_class: the `census` of the original value.
+            value: the value after validating or loading.
+
+        Raises:
+            InvalidValueError: a class would come back as another.
+        """
+        (change_by_class := census(value)).subtract(count_by_class)
         for pair in self.lookalikes:
-            is_namesake = name_of(pair[0]) == name_of(pair[1])
-            old, new = (f"{cls.__module__}:" * is_namesake + name_of(cls) for cls in pair)
-            lost, won = (sum(gains[key] for key in gains if one in (key, key.partition(":")[2])) for one in (old, new))
-            if lost < 0 < won:
+            has_same_name = name_of(pair[0]) == name_of(pair[1])
+            old, new = (f"{cls.__module__}:" * has_same_name + name_of(cls) for cls in pair)
+            # The keys are "module:name". The module is compared only if both classes have the same name.
+            old_change, new_change = (
+                sum(change_by_class[key] for key in change_by_class if name in (key, key.partition(":")[2]))
+                for name in (old, new)
+            )
+            if old_change < 0 < new_change:
                 advice = "use models or dataclasses with different names in the union"
                 raise InvalidValueError(what, (("$", f"{old} would come back as {new}; {advice}"),))
 
-    def tag(self, data: Any, written: Provenance) -> list[str]:
-        """Name their classes in the objects of JSON data, for `with_tags`. Returns those that a union would guess."""
-        return sorted(set(self._tag([(data, [self._schema])], written.layout, written)))
+    def tag(self, data: Any, provenance: Provenance) -> list[str]:
+        """Add a `TAG` to each object in parsed JSON, in place, naming the class that the provenance has for it.
 
-    def _tag(self, places: list[_Place], layout: Mapping[str, Any], written: Provenance) -> Iterator[str]:
-        """Tag a column of places, and then the columns of their parts."""
+        Return the names of the stored classes that the type no longer declares, where a union would have to guess a
+        replacement.
+        """
+        return sorted(set(self._tag([(data, [self._schema])], provenance.layout, provenance)))
+
+    def _tag(self, parts: list[_Place], layout: Mapping[str, Any], provenance: Provenance) -> Iterator[str]:
+        """Tag the parts that one layout describes, and then, recursively, the parts inside them.
+
+        Yield the names that `tag` returns. Nothing is tagged unless the generator is consumed.
+        """
         labels = list(layout)
-        order = layout.get(ORDER, [0] * len(places))
-        if not layout or len(order) != len(places):
-            return  # a serializer of the user's has written something else
-        below = defaultdict[tuple[str, str], list[_Place]](list)
-        for (data, nodes), position in zip(places, order, strict=True):
-            label = labels[position]
+        order = layout.get(ORDER, [0] * len(parts))
+        if not layout or len(order) != len(parts):
+            return  # The JSON does not match the layout, because a serializer of the user's has written something else.
+        inner_parts_by_key = defaultdict[tuple[str, str], list[_Place]](list)
+        for (data, nodes), label_index in zip(parts, order, strict=True):
+            # An index of -1, for a value without records, selects the last label, which is ORDER. Both branches skip
+            # that.
+            label = labels[label_index]
             choices = list(self._choices(nodes))
             if label == ITEMS and isinstance(data, dict | list):
-                below[label, ""] += self._items(choices, data)
+                inner_parts_by_key[label, ""] += self._items(choices, data)
             elif label not in (ITEMS, ORDER) and isinstance(data, dict):
-                if readers := _readers_of(label, choices, written):
+                if readers := _readers_of(label, choices, provenance):
                     data[TAG] = _name(readers[0])
                 else:
-                    yield from self._guessed(label, choices, data, written)
+                    yield from self._guessed(label, choices, data, provenance)
                 for key in layout[label]:
-                    below[label, key].append(self._part(readers or choices, data, key))
-        for (label, key), inner in below.items():
-            yield from self._tag(inner, layout[label] if label == ITEMS else layout[label][key], written)
+                    inner_parts_by_key[label, key].append(self._part(readers or choices, data, key))
+        for (label, key), inner_parts in inner_parts_by_key.items():
+            yield from self._tag(inner_parts, layout[label] if label == ITEMS else layout[label][key], provenance)
 
-    def _guessed(self, label: str, choices: list[Node], data: dict[str, Any], written: Provenance) -> list[str]:
-        """For an object whose class is not among the choices: that class and its bases, if a union would guess."""
+    def _guessed(self, label: str, choices: list[Node], data: dict[str, Any], provenance: Provenance) -> list[str]:
+        """Return the names to report for an object whose stored class is not among the choices.
+
+        These are the class and its bases if a union would have to guess, or if the class was one of several when it was
+        written. Otherwise the list is empty, as for a class that was merely renamed.
+        """
         declared = list(filter(None, map(_name, choices)))
         if label == KEYS or not declared:
-            return []  # no class wrote it, or none reads it
+            return []  # No class wrote the object, or no class reads it.
         if self._has_literal_tag(choices, data):
             return []
-        is_among_rivals = len(declared) > 1 and any(name in self.rivals for name in declared)
-        return [name for name in written.lineage_of(label) if is_among_rivals or name in written.rivals]
+        has_competing_choices = len(declared) > 1 and any(name in self.rivals for name in declared)
+        return [name for name in provenance.lineage_of(label) if has_competing_choices or name in provenance.rivals]
 
     def _items(self, choices: list[Node], data: dict[str, Any] | list[Any]) -> list[_Place]:
+        """Return each item of a JSON list or object, with the nodes that may read it."""
         parts = data.items() if isinstance(data, dict) else enumerate(data)
         return [(part, self._part(choices, {}, key)[1]) for key, part in parts]
 
     def _part(self, choices: list[Node], data: dict[str, Any], key: Any) -> _Place:
+        """Return the part of a JSON object under a key or one of its aliases, and the nodes that may read it.
+
+        For an integer key, the nodes are those of that item of a list, tuple or named tuple. The part is None if
+        absent.
+        """
         keys, nodes = [key], list[Node]()
-        for one in choices:
-            if _name(one) or one["type"] == "typed-dict":
-                for field in (self.fields_by_class.get(one.get("cls")) or _fields(one)).values():
+        for choice in choices:
+            if _name(choice) or choice["type"] == "typed-dict":
+                for field in (self.fields_by_class.get(choice.get("cls")) or _fields(choice)).values():
                     if key in field.keys:
                         keys, nodes = keys + field.keys, [*nodes, field.schema]
             elif isinstance(key, int):
-                named = one.get("fields") or one.get("arguments_schema", {}).get("arguments_schema")  # older pydantic
-                items = list(nodes_in(one.get("items_schema", named)))
+                # Older versions of pydantic describe a named tuple by its arguments.
+                named_tuple_fields = choice.get("fields") or choice.get("arguments_schema", {}).get("arguments_schema")
+                items = list(nodes_in(choice.get("items_schema", named_tuple_fields)))
+                # A fixed tuple has a node for each item. Other sequences use their last node for all the rest.
                 nodes += items[key : key + 1] or items[-1:]
             else:
-                nodes += nodes_in(one.get("values_schema"))
-        return next((data[one] for one in keys if one in data), None), nodes
+                nodes += nodes_in(choice.get("values_schema"))
+        return next((data[alias] for alias in keys if alias in data), None), nodes
 
     def _has_literal_tag(self, choices: list[Node], data: dict[str, Any]) -> bool:
-        """Whether the data has the constants of just one member, so that the name of its class does not matter."""
+        """Return whether the `Literal` fields of exactly one choice match the data, so that no class name is needed."""
         matches = 0
-        for fields in (self.fields_by_class[one["cls"]] for one in choices if _name(one)):
+        for fields in (self.fields_by_class[choice["cls"]] for choice in choices if _name(choice)):
             constants = [
                 any(data.get(key) == node["expected"][0] for key in field.keys)
                 for field in fields.values()
@@ -159,7 +223,11 @@ class Members:
 
 
 def with_tags(part: Any) -> Any:
-    """A schema in which an object with a `TAG` fits only that class. It still reads by the rules of JSON."""
+    """Return a copy of a core schema in which an object with a `TAG` is accepted only by the class that it names.
+
+    Each node that reads objects gets a validator that checks and removes the tag. That validator converts the object
+    back to JSON text, so that pydantic still reads it by its rules for JSON, and not by those for Python data.
+    """
     if not isinstance(part, dict):
         return type(part)(map(with_tags, part)) if isinstance(part, list | tuple) else part
     node = part | {key: with_tags(part[key]) for key in part if key in _READ or not is_node(part)}
@@ -173,31 +241,34 @@ def with_tags(part: Any) -> Any:
         return to_json(data)
 
     return wrapped(
-        node, lambda own: core_schema.no_info_before_validator_function(untagged, core_schema.json_schema(own))
+        node,
+        lambda inner_node: core_schema.no_info_before_validator_function(untagged, core_schema.json_schema(inner_node)),
     )
 
 
-def _readers_of(label: str, choices: list[Node], written: Provenance) -> list[Node]:
-    """The choices for the class that was written, or else for the nearest of its bases."""
-    for name in filter(None, written.lineage_of(label)):
+def _readers_of(label: str, choices: list[Node], provenance: Provenance) -> list[Node]:
+    """Return the choices that declare the stored class, or else its nearest declared base; empty if none does."""
+    for name in filter(None, provenance.lineage_of(label)):
         if readers := [choice for choice in choices if _name(choice) == name]:
             return readers
     return []
 
 
 def _keys_by_class(fields_by_class: Mapping[type, dict[str, Field]]) -> dict[str, list[str]]:
-    found: dict[str, list[str]] = {}
+    keys_by_name: dict[str, list[str]] = {}
     for cls, fields in fields_by_class.items():
-        found.setdefault(name_of(cls), []).extend(key for field in fields.values() for key in field.keys)
-    return found
+        keys_by_name.setdefault(name_of(cls), []).extend(key for field in fields.values() for key in field.keys)
+    return keys_by_name
 
 
 def _rivals(unions: list[list[Node]]) -> list[str]:
+    """Return the sorted names of the records in those unions that have several members for JSON objects."""
     contested = [members for members in unions if sum(map(_is_object, members)) > 1]
     return sorted({_name(member) for members in contested for member in members} - {""})
 
 
 def _lookalikes(unions: list[list[Node]]) -> Iterator[tuple[Any, Any]]:
+    """Yield both orders of each pair of classes in a union that do not have two different tags."""
     for members in unions:
         for first, second in permutations(filter(_class, members), 2):
             tags = {_name(first), _name(second)} - {""}
@@ -206,37 +277,49 @@ def _lookalikes(unions: list[list[Node]]) -> Iterator[tuple[Any, Any]]:
 
 
 def _is_object(node: Node) -> bool:
+    """Return whether a node reads a JSON object itself. A root model leaves that to its inner node."""
     return node.get("type") in _OBJECTS and not node.get("root_model")
 
 
 def _class(node: Node) -> Any:
+    """Return the class that a node builds, such as a record, an enum or a named tuple; None if it has none."""
     return node.get("function" if node["type"] == "call" else "cls")
 
 
 def _name(node: Node) -> str:
+    """Return the tag of a record's node, which is its stored class name; empty for a root model or any other node."""
     return name_of(node["cls"]) if node.get("type") in _CLASSES and not node.get("root_model") else ""
 
 
 def _all_nodes(part: Any) -> Iterator[Node]:
+    """Yield every node that is used for reading, at any depth. References are not followed."""
     for node in nodes_in(part):
         yield node
         yield from _all_nodes([node.get(key) for key in _READ])
 
 
 def _field_list(record: Node) -> Node:
-    return next((one for one in _all_nodes(record) if "fields" in one and not _name(one)), {"fields": {}})
+    """Return the node that lists a record's fields, which may be nested inside validators."""
+    return next((node for node in _all_nodes(record) if "fields" in node and not _name(node)), {"fields": {}})
 
 
 def _fields(record: Node) -> dict[str, Field]:
-    given = _field_list(record)["fields"]
+    """Return the fields of a record or a TypedDict, by name."""
+    declared = _field_list(record)["fields"]
     return {
         name: Field([path[0] for path in paths_for(name, field, record.get("config", {}))["all"]], field["schema"])
-        for name, field in (given.items() if isinstance(given, dict) else ((one["name"], one) for one in given))
+        for name, field in (
+            declared.items() if isinstance(declared, dict) else ((entry["name"], entry) for entry in declared)
+        )
     }
 
 
 def _is_irregular(record: Node) -> bool:
-    listed, marks = _field_list(record), ("serialization_exclude", "serialization_exclude_if", "init_only")
-    omits = any(field.get(mark) for field in nodes_in(listed["fields"]) for mark in marks)
+    """Return whether a record's JSON may omit fields, or have keys that are not fields."""
+    fields_node, omission_flags = (
+        _field_list(record),
+        ("serialization_exclude", "serialization_exclude_if", "init_only"),
+    )
+    omits = any(field.get(flag) for field in nodes_in(fields_node["fields"]) for flag in omission_flags)
     has_extras = record.get("config", {}).get("extra_fields_behavior") == "allow"
-    return omits or has_extras or "serialization" in record or bool(listed.get("computed_fields"))
+    return omits or has_extras or "serialization" in record or bool(fields_node.get("computed_fields"))

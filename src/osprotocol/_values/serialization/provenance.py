@@ -1,11 +1,18 @@
-"""The note on which classes wrote a value. JSON alone cannot tell two members of a union apart, or show a rename.
+"""Records which classes a stored value had, and where. This *provenance* is part of the value's type metadata.
 
-A *layout* says where records are. It describes a column of values, so a long list needs no more than one item does:
+JSON alone cannot distinguish two members of a union that have the same fields, or show that a field was renamed since
+the value was stored. The provenance provides what is missing; `Members` uses it when the value is read.
 
-    NAME  for the records of that class, the layouts of the fields that hold further records
+Its main part is the *layout*, which locates the *records* (models and dataclasses). A layout describes a *column*: all
+values with the same role, such as the items of a list. A long list therefore needs no more space than one item, unless
+it mixes classes. The keys of a layout, called *labels*, are:
+
+    NAME  the records of the class with that name; maps each field that holds further records to its layout
     .     the same for the keys of a small outermost dict, such as the parameters of a workflow
-    *     the layout of the items of all other containers, one container after the other
-    ?     in a mixed column, which of the keys above each value has, by position; -1 for none
+    *     all other containers; the layout of their items, one container after the other
+    ?     only in a mixed column: for each value, the index of its label in this layout, or -1 if it has none
+
+For example, ``[Cat(), Dog(), Cat()]`` has the layout ``{"*": {"Cat": {}, "Dog": {}, "?": [0, 1, 0]}}``.
 """
 
 from __future__ import annotations
@@ -32,17 +39,22 @@ KEYS: Final = "."
 ITEMS: Final = "*"
 ORDER: Final = "?"
 _MOST_KEYS: Final = 32
+"""The size up to which an outermost dict is described key by key."""
 
 
 class Provenance(NamedTuple):
-    """It is stored as a list, without the empty parts at its end.
+    """The classes of a stored value, and facts about the type that wrote it.
+
+    It is stored as a list, without the empty fields at its end, so the order of the fields must not change.
 
     Attributes:
-        checksum: of the classes and fields of the declared type; empty if a sender wrote the value without one.
-        rivals: the classes that had an alternative in a union of that type.
-        is_needed: without the layout, that type would read another class.
-        keys_by_class: the keys that a class read, where the JSON may have others.
-        bases_by_class: those of a sender's classes, nearest first.
+        layout: where the records are; see the module's docstring.
+        checksum: the checksum of the declared type's classes and fields; empty if a sender wrote the value without a
+            type.
+        rivals: the names of the classes that competed with another member of a union in that type.
+        is_needed: whether that type would read other classes without the layout.
+        keys_by_class: the keys that each class read, for classes whose JSON may have other keys.
+        bases_by_class: the base classes of a sender's classes, nearest first. The receiver may declare only a base.
         count_by_class: the `census` of a sender's value.
     """
 
@@ -55,62 +67,75 @@ class Provenance(NamedTuple):
     count_by_class: Mapping[str, int] = {}
 
     def lineage_of(self, name: str) -> tuple[str, ...]:
-        """The name of a class, and then those of its bases."""
+        """Return the name of a class, followed by the names of its bases."""
         return name, *self.bases_by_class.get(name, ())
 
     def as_notes(self) -> Notes:
-        """The notes that store it; empty for a value without records."""
+        """Return the provenance as an entry of the type metadata; an empty dict if it describes no classes."""
         has_classes = self.layout or self.count_by_class
+        # The slice ends at the last field that is not empty.
         return {PROVENANCE: self[: max(compress(range(len(self)), self)) + 1]} if has_classes else {}
 
 
 def provenance_of(text: str | bytes) -> Provenance:
-    """That of a stored value; empty if it has none. Whoever loads the value reports a damaged annex."""
+    """Return the provenance of a stored value, or an empty one if it has none.
+
+    Damaged type metadata also counts as none, because the code that loads the value reports it.
+    """
     with suppress(ValueError, TypeError):
         return Provenance(*notes_in(text).get(PROVENANCE, ()))
     return Provenance()
 
 
 def comparable(data: bytes) -> bytes:
-    """A stored value as digests cover it: as 0.3.0 wrote it, and with its layout only if that decides a class."""
+    """Return a stored value in the form that digests cover.
+
+    Release 0.3.0 wrote neither a provenance nor the locations of secrets, and digests must stay the same. Both are
+    therefore removed, except for a layout that decides which class is read.
+    """
     notes = notes_in(data) if metadata_of(data) else {}
     if notes.pop(SECRETS, None) is None and PROVENANCE not in notes:
         return data
-    if (written := Provenance(*notes.pop(PROVENANCE, ()))).is_needed:
-        notes |= Provenance(written.layout, is_needed=True).as_notes()
+    if (provenance := Provenance(*notes.pop(PROVENANCE, ()))).is_needed:
+        notes |= Provenance(provenance.layout, is_needed=True).as_notes()
     return data.rstrip() + metadata_for(notes).encode()
 
 
 def name_of(cls: type) -> str:
-    """The stored name of a class: without its module, its function and its type arguments."""
+    """Return the stored name of a class, which omits its module, enclosing function and type arguments."""
     return cls.__qualname__.partition("[")[0].rpartition("<locals>.")[2]
 
 
 def declared_fields(cls: type) -> Mapping[str, Any] | None:
-    """The fields of a model or a dataclass; None for any other class."""
+    """Return the field definitions of a model or a dataclass by name; None for any other class."""
     return getattr(cls, "__pydantic_fields__", getattr(cls, "__dataclass_fields__", None))
 
 
 def census(value: Any) -> Counter[str]:
-    """How many records, named tuples and plain enum members a value has, by ``module:name`` of their classes."""
-    found = Counter[str]()
+    """Count the records, named tuples and plain enum members in a value, by ``module:name`` of their classes.
+
+    Comparing the counts before and after loading shows whether a union has replaced one class by another.
+    """
+    count_by_class = Counter[str]()
     for cls, count in Counter(map(type, flat(level for level, _ in levels_of(value)))).items():
-        is_plain_enum = issubclass(cls, Enum) and not issubclass(cls, str | int)  # others equal their lookalikes
+        # Members of str and int enums equal those of another enum with the same value, so a swap does no harm.
+        is_plain_enum = issubclass(cls, Enum) and not issubclass(cls, str | int)
         if is_plain_enum or hasattr(cls, "_fields") or kind_of_class(cls) == "record":
-            found[f"{cls.__module__}:{name_of(cls)}"] += count
-    return found
+            count_by_class[f"{cls.__module__}:{name_of(cls)}"] += count
+    return count_by_class
 
 
 def layout_of(value: Any) -> Layout:
-    """The layout of a value; empty if it has no records."""
+    """Return the layout of a value; an empty dict if the value has no records."""
     if type(value) is dict and len(value) <= _MOST_KEYS and {str}.issuperset(map(type, value)):
-        found = {key: inner for key, part in value.items() if (inner := _layout([part], frozenset()))}
-        return {KEYS: found} if found else {}
+        layout_by_key = {key: inner for key, part in value.items() if (inner := _layout([part], frozenset()))}
+        return {KEYS: layout_by_key} if layout_by_key else {}
     return _layout([value], frozenset())
 
 
 @lru_cache(maxsize=1_024)
 def _label(cls: type) -> str:
+    """Return the label for instances of a class; an empty string if they are neither records nor containers."""
     kind = kind_of_class(cls)
     if kind in ("sequence", "set", "mapping"):
         return ITEMS
@@ -121,33 +146,34 @@ def _contains_itself(value: Any) -> bool:
     return any(address(value) in map(address, level) for level, _ in islice(levels_of(value), 1, None))
 
 
-def _layout(values: list[Any], above: frozenset[int]) -> Layout:
-    """The layout of a column. `above` has the addresses of what holds its values."""
+def _layout(values: list[Any], ancestors: frozenset[int]) -> Layout:
+    """Return the layout of a column. `ancestors` identifies the objects that enclose its values, to detect cycles."""
     classes = set(map(type, values)) - SCALARS
+    # The JSON of a root model is that of its root value.
     if any(map(issubclass, classes, repeat(RootModel))):
-        return _layout([value.root if isinstance(value, RootModel) else value for value in values], above)
+        return _layout([value.root if isinstance(value, RootModel) else value for value in values], ancestors)
     label_by_class = dict(zip(classes, map(_label, classes), strict=True))
-    distinct = set(label_by_class.values())
-    if not any(distinct):
+    distinct_labels = set(label_by_class.values())
+    if not any(distinct_labels):
         return {}
     labels = list(map(label_by_class.get, map(type, values), repeat("")))
     layout: Layout = {}
-    for label in sorted(distinct - {""}):
+    for label in sorted(distinct_labels - {""}):
         group = list(compress(values, map(label.__eq__, labels)))
         if label != ITEMS:
-            layout[label] = _layout_of_fields(group, above)
-        elif inner := _layout_of_items(group, above):
+            layout[label] = _layout_of_fields(group, ancestors)
+        elif inner := _layout_of_items(group, ancestors):
             layout[ITEMS] = inner
-    if layout and len(distinct) > 1:
-        position_by_label = {label: position for position, label in enumerate(layout)}
-        layout[ORDER] = list(map(position_by_label.get, labels, repeat(-1)))
+    if layout and len(distinct_labels) > 1:
+        index_by_label = {label: index for index, label in enumerate(layout)}
+        layout[ORDER] = list(map(index_by_label.get, labels, repeat(-1)))
     return layout
 
 
-def _layout_of_fields(records: list[Any], above: frozenset[int]) -> Layout:
-    """By name, the layouts of the fields that hold further records."""
+def _layout_of_fields(records: list[Any], ancestors: frozenset[int]) -> Layout:
+    """Return, by field name, the layouts of those fields of some records that hold further records."""
     addresses = frozenset(map(address, records))
-    if _has_cycle(records, above & addresses):
+    if _has_cycle(records, ancestors & addresses):
         return {}
     classes = set(map(type, records))
     layout: Layout = {}
@@ -155,21 +181,24 @@ def _layout_of_fields(records: list[Any], above: frozenset[int]) -> Layout:
         column = list(map(getattr, records, repeat(name), repeat(None)))
         if SCALARS.issuperset(map(type, column)):
             continue
-        if inner := _layout(column, above | addresses):
+        if inner := _layout(column, ancestors | addresses):
             layout[name] = inner
     return layout
 
 
-def _layout_of_items(containers: list[Any], above: frozenset[int]) -> Layout:
-    """The layout of the items of all these containers, as one column."""
+def _layout_of_items(containers: list[Any], ancestors: frozenset[int]) -> Layout:
+    """Return the layout of the items of some containers, taken together as one column."""
     addresses = frozenset(map(address, filter(None, containers)))
-    if _has_cycle(containers, above & addresses):
+    if _has_cycle(containers, ancestors & addresses):
         return {}
-    mappings = {cls for cls in set(map(type, containers)) if kind_of_class(cls) == "mapping"}
-    items = flat([container.values() if type(container) in mappings else container for container in containers])
-    return _layout(items, above | addresses)
+    mapping_classes = {cls for cls in set(map(type, containers)) if kind_of_class(cls) == "mapping"}
+    items = flat([container.values() if type(container) in mapping_classes else container for container in containers])
+    return _layout(items, ancestors | addresses)
 
 
 def _has_cycle(values: list[Any], met_before: frozenset[int]) -> bool:
-    """Whether one of the values contains itself. It can do so only in a field that is not written."""
+    """Return whether any of the values contains itself, which is possible only in a field that is not written.
+
+    `met_before` identifies the values that also occur on a level above. They may merely be shared, so each is checked.
+    """
     return bool(met_before) and any(_contains_itself(value) for value in values if address(value) in met_before)

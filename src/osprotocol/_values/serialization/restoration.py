@@ -1,31 +1,38 @@
-"""Notes on what the JSON of a value does not say, and how they are applied to what was read from it.
+"""Defines the *notes* that record what JSON loses of a value, and applies them when the value is loaded.
 
-The notes on a value are an object. Stored values have these keys, so their meaning never changes:
+JSON cannot say that a list was a tuple, or that an offset belongs to ``Europe/Paris``. Such facts are stored as the
+value's type metadata. The notes form a tree with the shape of the value, such as ``{"fields": {"due": {"zone":
+"Europe/Paris"}}}``. `roundtrip.py` and `untyped.py` write them. Their keys are stored, so their meaning must never
+change:
 
-    fields   notes on the fields of a record, or on the values of a mapping with text keys, by name
-    items    notes on the items of a sequence, or on the values of another mapping, by position; 0 for none
+    fields   notes on the fields of a record, or on the values of a mapping with string keys, by name
+    items    notes on the items of a sequence, or on the values of any other mapping, by position; 0 for none
     keys     notes on the keys of a mapping, by position
     members  notes on the members of a set, by `label_of`
     as       the class that JSON has no form for, as a key of `_CLASSES`
-    factory  of a defaultdict, as a key of `_FACTORIES`
-    maxlen   of a deque
-    set      the fields of a model that were set
-    own      further notes on a record, by the name of the one class that they are for
+    factory  the default factory of a defaultdict, as a key of `_FACTORIES`
+    maxlen   the maximum length of a deque
+    set      the fields of a model that were explicitly set
+    own      further notes on a record, by class name; they apply only if it is read as that class
     zone     the key of a ZoneInfo
     tzname   the name of a fixed offset
-    fold     of a datetime or time
-    flags    of a regular expression
-    array    the text is the data URL of an array or frame
-    binary   the text is the data URL of bytes, which the field of a record does not decode itself
-    numpy    the dtype of a scalar
-    pandas   the class of a scalar, its nanoseconds and its unit
-    exact    only on the whole value: it must be read with `CompiledType.exact`
-    of       only on the whole value: its `Provenance`
-    given    only on the outcome of an approval: the code gets untouched fields as it gave them
-    secrets  only on the whole value: a JSON Schema that marks what its types declare as secret
+    fold     the fold of a datetime or time
+    flags    the flags of a regular expression
+    array    the string is the data URL of an array or frame
+    binary   the bytes hold a data URL, which a record's field does not decode by itself
+    numpy    the dtype of a numpy scalar
+    pandas   the class of a pandas scalar, its nanoseconds and its unit
 
-A note names only what these tables have. One that does not fit what was read has no effect: the type may have changed
-since, or may be a receiver's.
+These keys occur only on the whole value, and other modules apply them:
+
+    exact    the value must be read with `CompiledType.exact`
+    of       the value's `Provenance`
+    given    on the outcome of an approval: fields that nobody edited are returned as the code passed them
+    secrets  a JSON Schema that marks what the value's types declare as secret
+
+A note can only select from the tables in this module, so loading never imports code that stored data names. A note that
+does not fit the loaded value is ignored, because the type may have changed since, or a receiver may declare another
+type than the sender had.
 """
 
 from __future__ import annotations
@@ -57,7 +64,7 @@ FROM_TEXT: Final[dict[type, Callable[[str], Any]]] = {
     Decimal: Decimal,
     **{cls: cls.fromisoformat for cls in map(unfrozen, (date, time, datetime))},
 }
-"""The classes that JSON has as text, and that need no declared type."""
+"""The classes that are stored as strings and need no declared type, with the function that parses each."""
 _CLASSES: Final[dict[str, tuple[type, type, Callable[[Any], Any]]]] = {
     "tuple": (tuple, list, tuple),
     "deque": (deque, list, deque),
@@ -72,45 +79,48 @@ _CLASSES: Final[dict[str, tuple[type, type, Callable[[Any], Any]]]] = {
     "bytes": (bytes, str, str.encode),
     **{cls.__name__: (cls, str, parse) for cls, parse in FROM_TEXT.items()},
 }
-"""The class, what it is read as, and what makes it of that."""
+"""For each value of the note ``as``: the original class, the class that it is read as, and the conversion back."""
 _NAMES: Final = {(cls, read): name for name, (cls, read, _) in _CLASSES.items() if cls is not bytes}
+"""The value of ``as`` for each (original class, class read). `RoundTrip` writes the note for bytes by itself."""
 _FACTORIES: Final[dict[str, Any]] = {"": None} | {
     cls.__name__: cls
     for cls in (list, dict, set, frozenset, tuple, int, float, bool, str, bytes, Decimal, deque, Counter, OrderedDict)
 }
+"""The default factories that a defaultdict can keep, by stored name. The empty name means that it has none."""
 _MINUTE: Final = timedelta(minutes=1)
 
 
-def class_note(cls: type, read: type) -> Notes:
-    """The note that makes an instance of a class from what it was read as; empty if there is none."""
-    name = _NAMES.get((cls, read))
+def class_note(cls: type, loaded_class: type) -> Notes:
+    """Return the note that converts a loaded value back to the class `cls`; an empty dict if no note can."""
+    name = _NAMES.get((cls, loaded_class))
     return {} if name is None else {"as": name}
 
 
 def may_depend_on_key_order(notes: Notes) -> bool:
-    """Whether a note goes by position or keeps an order, so that it may not fit JSON whose keys were moved."""
+    """Return whether any note relies on position or order, and so may not fit JSON whose keys were reordered."""
     text = to_json(notes).decode()
-    return any(mark in text for mark in ('"items":[', '"keys":[', f'"{ORDER}":[', '"as":"OrderedDict"'))
+    return any(fragment in text for fragment in ('"items":[', '"keys":[', f'"{ORDER}":[', '"as":"OrderedDict"'))
 
 
 def is_too_new_for_0_3(notes: Notes) -> bool:
-    """Whether a note names `bytes`."""
+    """Return whether the notes convert a string to `bytes`, which workers of release 0.3 cannot do."""
     return b'"as":"bytes"' in to_json(notes)
 
 
 def is_too_new_for_0_2(notes: Notes) -> bool:
-    """Whether a note is ``binary`` or ``own``, or names one of `FROM_TEXT`."""
-    marks = '"binary":true', '"own":{', *(f'"as":"{cls.__name__}"' for cls in FROM_TEXT)
-    return any(map(to_json(notes).decode().__contains__, marks))
+    """Return whether the notes use what workers of release 0.2 do not know: ``binary``, ``own`` or `FROM_TEXT`."""
+    fragments = '"binary":true', '"own":{', *(f'"as":"{cls.__name__}"' for cls in FROM_TEXT)
+    return any(map(to_json(notes).decode().__contains__, fragments))
 
 
 def details_of(value: Any) -> Notes:
-    """What JSON does not say of a value itself, besides its class."""
+    """Return the notes for what JSON loses of a value itself, such as a time zone. Its class and parts are ignored."""
     if isinstance(value, datetime | time):
         notes: Notes = {"fold": 1} if value.fold else {}
         zone = value.tzinfo
         if isinstance(zone, ZoneInfo) and zone.key is not None:
             notes["zone"] = zone.key
+        # A fixed offset needs a note only if its name is not the default one, such as "UTC+02:00".
         elif isinstance(zone, timezone) and zone.tzname(None) != timezone(zone.utcoffset(None)).tzname(None):
             notes["tzname"] = zone.tzname(None)
         return notes
@@ -125,7 +135,10 @@ def details_of(value: Any) -> Notes:
 
 
 def label_of(member: Any) -> str:
-    """What identifies a member of a set in every process, with or without its notes."""
+    """Return a short hash that identifies a member of a set, which has no stable position.
+
+    The hash is the same in every process, and before and after the member's notes are applied.
+    """
     kind = kind_of(member)
     if kind in ("sequence", "set", "record"):
         labels = [label_of(part) for _, part in parts_of(member)]
@@ -136,27 +149,30 @@ def label_of(member: Any) -> str:
 
 
 def restore(value: Any, notes: Notes) -> Any:
-    """A value that was read from JSON, with what the notes say. Containers and records are changed in place."""
+    """Apply notes to a value that was read from JSON, and return the result.
+
+    Mutable containers and records are changed in place. Other values are replaced, so always use the result.
+    """
     if "fields" in notes:
         _restore_fields(value, notes["fields"])
     if "items" in notes or "keys" in notes:
         value = _restore_items(value, notes.get("items", ()), notes.get("keys", ()))
     if "members" in notes and isinstance(value, set | frozenset):
-        value = type(value)([restore(one, notes["members"].get(label_of(one), {})) for one in value])
+        value = type(value)([restore(member, notes["members"].get(label_of(member), {})) for member in value])
     if "own" in notes:
         value = restore(value, notes["own"].get(type(value).__name__, {}))
     if "set" in notes and isinstance(value, BaseModel):
-        known = value.__dict__.keys() | (value.__pydantic_extra__ or ())
-        object.__setattr__(value, "__pydantic_fields_set__", known.intersection(notes["set"]))
+        field_names = value.__dict__.keys() | (value.__pydantic_extra__ or ())
+        object.__setattr__(value, "__pydantic_fields_set__", field_names.intersection(notes["set"]))
         return value
     return restore_itself(value, notes)
 
 
 def restore_itself(value: Any, notes: Notes) -> Any:
-    """As `restore`, without its parts, and without changing it."""
+    """Apply only the notes on a value itself, not those on its parts. The value passed in is not changed."""
     if "as" in notes:
-        _, read, make = _CLASSES[notes["as"]]
-        value = make(value) if type(value) is read else value
+        _, loaded_class, convert = _CLASSES[notes["as"]]
+        value = convert(value) if type(value) is loaded_class else value
     if "factory" in notes and type(value) is defaultdict:
         value = defaultdict(_FACTORIES[notes["factory"]], value)
     if "maxlen" in notes and type(value) is deque and len(value) <= notes["maxlen"]:
@@ -175,6 +191,7 @@ def restore_itself(value: Any, notes: Notes) -> Any:
 
 
 def _in_zone(moment: datetime | time, notes: Notes) -> datetime | time:
+    """Return a datetime or time with the zone, zone name and fold that the notes record."""
     offset = None if moment.tzinfo is None else moment.utcoffset()
     if "tzname" in notes and offset is not None:
         moment = moment.replace(tzinfo=timezone(offset, notes["tzname"]))
@@ -183,41 +200,47 @@ def _in_zone(moment: datetime | time, notes: Notes) -> datetime | time:
     if "zone" not in notes:
         return moment
     local = moment.replace(tzinfo=ZoneInfo(notes["zone"]))
-    wanted = local.utcoffset()
-    # JSON has no seconds of an offset. Another offset is that of a validator, or the zone's rules have changed.
-    fits = wanted == offset or (wanted is not None and offset is not None and abs(wanted - offset) < _MINUTE)
+    zone_offset = local.utcoffset()
+    # JSON drops the seconds of an offset, so allow for that. If the offset differs by more, a validator has converted
+    # the value or the zone's rules have changed, and applying the zone would change the instant.
+    fits = zone_offset == offset or (
+        zone_offset is not None and offset is not None and abs(zone_offset - offset) < _MINUTE
+    )
     return local if fits else moment
 
 
-def _restore_fields(value: Any, by_name: dict[str, Notes]) -> None:
+def _restore_fields(value: Any, notes_by_name: dict[str, Notes]) -> None:
+    """Apply notes by name to the fields of a record or the values of a mapping, in place."""
     is_mapping = isinstance(value, MutableMapping)
-    held = value if is_mapping else fields_of(value) if kind_of(value) == "record" else {}
-    for name, notes in by_name.items():
-        if name in held and (part := restore(held[name], notes)) is not held[name]:
+    part_by_name = value if is_mapping else fields_of(value) if kind_of(value) == "record" else {}
+    for name, notes in notes_by_name.items():
+        if name in part_by_name and (part := restore(part_by_name[name], notes)) is not part_by_name[name]:
             if is_mapping:
                 value[name] = part
             else:
                 set_field(value, name, part)
 
 
-def _restore_items(value: Any, items: list[Any], keys: list[Any]) -> Any:
+def _restore_items(value: Any, item_notes: list[Any], key_notes: list[Any]) -> Any:
+    """Apply notes by position to the items and keys of a container. Only a tuple is replaced by a new object."""
     if isinstance(value, dict):
-        pairs = list(zip(_each(value, keys), _each(value.values(), items), strict=True))
+        pairs = list(zip(_each(value, key_notes), _each(value.values(), item_notes), strict=True))
         value.clear()
         for key, part in pairs:
             value[key] = part
     elif isinstance(value, list | deque):
-        parts = _each(value, items)
+        parts = _each(value, item_notes)
         value.clear()
         value.extend(parts)
     elif isinstance(value, tuple):
-        return tuple.__new__(type(value), _each(value, items))
+        return tuple.__new__(type(value), _each(value, item_notes))
     return value
 
 
-def _each(parts: Any, by_position: list[Any]) -> list[Any]:
-    found = list(parts)
-    for position, notes in enumerate(by_position[: len(found)]):
+def _each(parts: Any, notes_by_position: list[Any]) -> list[Any]:
+    """Return the parts as a list, each with the notes at its position applied."""
+    restored = list(parts)
+    for position, notes in enumerate(notes_by_position[: len(restored)]):
         if notes:
-            found[position] = restore(found[position], notes)
-    return found
+            restored[position] = restore(restored[position], notes)
+    return restored

@@ -1,4 +1,15 @@
-"""Compares a value with what is read from its JSON: what notes can bring back, what is lost, and what changes."""
+"""Compares a value with what was read back from its JSON, to find out what storing it would lose.
+
+`==` is not enough for that: it overlooks time zones, the class of a dict and the unset fields of a model, and it does
+not say where two values differ. `RoundTrip` walks both values and sorts each difference into one of four groups:
+
+- A *note* records a difference that loading can undo, such as a tuple that became a list (see `restoration.py`).
+- A *loss* cannot be undone, but leaves the value usable, such as a private attribute that is dropped.
+- A *change* is a part that comes back with the same class but unequal.
+- A *problem* means that the value cannot be stored, such as an object that comes back as a string.
+
+A *record* is an object with named fields, such as a model. A *live* object is one that is not data, such as a client.
+"""
 
 from __future__ import annotations
 
@@ -25,15 +36,16 @@ from osprotocol._values.serialization.restoration import class_note, details_of,
 from osprotocol._values.type_metadata import Notes
 
 _MISSING: Any = object()
+"""Stands for a field or key that only one of the two values has."""
 
 
 class Loss(NamedTuple):
-    """A part of a value that does not come back as it is, although the value can be stored.
+    """A part of a value that does not come back as it was, although the value can be stored.
 
     Attributes:
-        path: where it is.
-        text: what is lost, and what to do. It names the field, and is the same for every item of a list.
-        is_excluded: its type excludes the field from JSON.
+        path: where the part is, such as ``$.items[2].price``.
+        text: what is lost, and what to do. It names the field but no index, so it is the same for every item of a list.
+        is_excluded: whether the cause is that the type excludes the field from JSON.
     """
 
     path: str
@@ -42,10 +54,10 @@ class Loss(NamedTuple):
 
 
 class Problem(NamedTuple):
-    """Why a part of a value cannot be stored.
+    """A part of a value that cannot be stored, and the reason.
 
     Attributes:
-        lacks_type: it would come back as another class, because its own is not declared.
+        lacks_type: whether the part would come back as another class because its own class is not declared.
     """
 
     path: str
@@ -54,16 +66,20 @@ class Problem(NamedTuple):
 
 
 class RoundTrip:
-    """One comparison.
+    """One comparison of a value with its loaded copy. The findings accumulate, so use a new instance for each value.
+
+    `compare` is for a copy that comes straight from JSON, and returns the notes to store. `compare_restored` is for a
+    copy that already has its notes, so that every remaining difference is a finding.
 
     Args:
-        excluded: the fields that the type keeps out of JSON, as (class, name); the class of a TypedDict is `dict`.
-        undeclared: paths of the parts that have no declared type, in which a tuple comes back as a list.
+        excluded: the fields that the type keeps out of JSON, as (class, name). The class of a TypedDict is `dict`.
+        undeclared: the paths of the parts that have no declared type. In these, a tuple comes back as a list.
 
     Attributes:
-        losses: what is lost.
-        changes: what comes back unequal, as the same class. It is a loss if its JSON stays the same, else a problem.
-        problems: why the value cannot be stored.
+        losses: the parts that are lost.
+        changes: the parts that come back unequal. `Codec` accepts them as losses if the loaded value produces the same
+            JSON, and rejects the value otherwise.
+        problems: the reasons why the value cannot be stored.
     """
 
     def __init__(self, excluded: Collection[tuple[type, str]] = (), undeclared: Collection[tuple[str, ...]] = ()):
@@ -72,72 +88,89 @@ class RoundTrip:
         self.problems: list[Problem] = []
         self._excluded, self._undeclared = excluded, undeclared
         self._path: list[Any] = []
+        """The keys, indexes and field names that lead from the root to the part being compared."""
         self._owners: list[type | None] = []
+        """For each step in `_path`: the record's class, `dict` for a mapping with string keys, or otherwise None."""
         self._compared: dict[tuple[int, int], Any] = {}
+        """The pairs that `is_same` is comparing or has found equal, by their ids. Holding them prevents id reuse."""
+        # The first flag is False if the copy already has its notes. The second is True while a mapping's keys are
+        # compared.
         self._is_stored, self._is_key = True, False
-        self._is_regular = True  # or each list in one that is not would be tried again
+        # Once comparing by columns has failed, it stays off. Otherwise each nested list would try it again.
+        self._is_regular = True
 
-    def compare(self, value: Any, back: Any) -> Notes:
-        """The notes that make `back` the same as `value`, as far as notes can. Neither is changed."""
+    def compare(self, value: Any, loaded: Any) -> Notes:
+        """Return the notes that make `loaded` the same as `value`, as far as notes can. Neither argument is changed.
+
+        All other differences are added to `losses`, `changes` and `problems`.
+        """
         cls: Any = type(value)
-        if value is back or len(self._path) > 2 * limits.JSON_DEPTH:
+        if value is loaded or len(self._path) > 2 * limits.JSON_DEPTH:
             return {}
-        if cls is type(back) and isinstance(value, BaseModel):
-            return self._model(value, back)
+        if cls is type(loaded) and isinstance(value, BaseModel):
+            return self._model(value, loaded)
         kind, notes = kind_of_class(cls), Notes()
-        if self._is_stored and not (cls is type(back) and (kind == "record" or cls in (list, tuple, dict))):
-            notes = self._notes(value, back)
+        # Records and plain containers that keep their class never need notes of their own.
+        if self._is_stored and not (cls is type(loaded) and (kind == "record" or cls in (list, tuple, dict))):
+            notes = self._notes(value, loaded)
+            # Apply the notes, so that only the remaining differences are reported. A `Drained` list would become an
+            # iterator, whose items could not be compared.
             if cls is not Drained and notes:
-                back = restore_itself(back, notes)
-        if cls is not type(back) and unfrozen(cls) is not type(back) and not self._may_differ(value, back):
+                loaded = restore_itself(loaded, notes)
+        if cls is not type(loaded) and unfrozen(cls) is not type(loaded) and not self._may_differ(value, loaded):
             return notes if "as" in notes else {}
         if kind == "sequence":
-            return notes | self._sequence(value, back)
+            return notes | self._sequence(value, loaded)
         if kind == "mapping":
-            return notes | self._mapping(value, back)
+            return notes | self._mapping(value, loaded)
         if kind == "record":
-            return notes | self._record(value, back)
+            return notes | self._record(value, loaded)
         if kind == "set":
-            return notes | self._set(value, back)
-        self._leaf(value, back)
+            return notes | self._set(value, loaded)
+        self._leaf(value, loaded)
         return notes
 
-    def is_same(self, one: Any, other: Any) -> bool:
-        """Whether two values are the same as they are. Live objects count by their class and plain attributes."""
-        if (id(one), id(other)) in self._compared:
-            return True  # it contains itself
+    def is_same(self, first: Any, second: Any) -> bool:
+        """Return whether two values are the same without any notes. This adds no findings to the comparison.
+
+        Live objects are compared by their class and their scalar attributes.
+        """
+        if (id(first), id(second)) in self._compared:
+            # The pair was found equal before, or is being compared further up, because the value contains itself.
+            return True
         inner = RoundTrip()
         inner._compared, inner._path = self._compared, [*self._path, ""]
-        self._compared[id(one), id(other)] = one, other
-        inner.compare_restored(one, other)
+        self._compared[id(first), id(second)] = first, second
+        inner.compare_restored(first, second)
         is_same = not (inner.losses or inner.changes or inner.problems)
         if not is_same:
-            del self._compared[id(one), id(other)]
+            del self._compared[id(first), id(second)]
         return is_same
 
-    def compare_restored(self, value: Any, back: Any) -> None:
-        """As `compare`, where `back` has all the notes that it will get."""
+    def compare_restored(self, value: Any, loaded: Any) -> None:
+        """Compare a value with a copy to which all notes have already been applied, and record the findings."""
         self._is_stored = False
-        self.compare(value, back)
+        self.compare(value, loaded)
 
-    def _notes(self, value: Any, back: Any) -> Notes:
-        """The notes on a value itself, without its parts: its details, and its class if JSON loses that."""
-        cls, read = type(value), type(back)
+    def _notes(self, value: Any, loaded: Any) -> Notes:
+        """Return the notes on a value itself, without its parts: details such as a zone, and its class if lost."""
+        cls, loaded_class = type(value), type(loaded)
         notes = details_of(value)
-        if cls is read and notes == details_of(back):
+        if cls is loaded_class and notes == details_of(loaded):
             notes = {}
         if scalars.name_of(cls) is not None:
             return notes | scalars.notes_on(value)
-        if cls is read or (cls is int and not self._is_key):
+        # JSON turns an int into a string only as the key of a mapping. Anywhere else, a validator or serializer did.
+        if cls is loaded_class or (cls is int and not self._is_key):
             return notes
-        if read is str:
-            return notes | self._class_of_text(value, back)
+        if loaded_class is str:
+            return notes | self._class_of_text(value, loaded)
         if cls is tuple and self._is_in_undeclared_part():
             return notes
-        return notes | class_note(cls, read)
+        return notes | class_note(cls, loaded_class)
 
     def _class_of_text(self, value: Any, text: str) -> Notes:
-        """The notes that turn a string back into the value that it was written for."""
+        """Return the notes that convert a loaded string back to the value that it was written for."""
         cls = type(value)
         if arrays.name_of(cls) is not None:
             return {"array": True}
@@ -146,6 +179,7 @@ class RoundTrip:
             if written == text.encode():
                 return {"as": "bytes"} if written is value else {"as": "bytes", "binary": True}
         restorable_bases = (date, time, int) if self._is_key else (date, time)
+        # A note cannot name a subclass, so restore the nearest base that it can name.
         if cls is not bool and issubclass(cls, restorable_bases):
             cls = next(base for base in cls.__mro__ if class_note(base, str))
         return class_note(cls, str)
@@ -153,196 +187,242 @@ class RoundTrip:
     def _is_in_undeclared_part(self) -> bool:
         return any(tuple(self._path[: len(path)]) == path for path in self._undeclared)
 
-    def _may_differ(self, value: Any, back: Any) -> bool:
-        """Whether a value that comes back as another class can be stored, so that its parts are to be compared."""
-        cls, read = type(value), type(back)
-        if cls is Drained or (cls is tuple and read is list and self._is_stored):
+    def _may_differ(self, value: Any, loaded: Any) -> bool:
+        """Record the finding for a value that comes back as another class. Return whether to compare its parts.
+
+        Two sequences, two dicts or two equal values are at most a loss. Anything else is a problem.
+        """
+        cls, loaded_class = type(value), type(loaded)
+        if cls is Drained or (cls is tuple and loaded_class is list and self._is_stored):
             return True
-        is_alike = any(isinstance(value, base) and isinstance(back, base) for base in (list | tuple, dict))
-        if not is_alike and not is_equal(value, back):
-            message = f"{cls.__name__} would come back as {read.__name__}; declare its type"
+        is_alike = any(isinstance(value, base) and isinstance(loaded, base) for base in (list | tuple, dict))
+        if not is_alike and not is_equal(value, loaded):
+            message = f"{cls.__name__} would come back as {loaded_class.__name__}; declare its type"
             self.problems.append(self._problem_in(value) or Problem(self._here, message, lacks_type=True))
             return False
         if cls not in SCALARS:
-            self._lose(f"is a {cls.__name__}, but comes back as a {read.__name__}; declare its type")
+            self._lose(f"is a {cls.__name__}, but comes back as a {loaded_class.__name__}; declare its type")
         return is_alike
 
     def _problem_in(self, value: Any) -> Problem | None:
-        found = find_problem(value, self._here) if self._is_stored else None
-        return None if found is None else Problem(*found)
+        """Return a part that JSON cannot hold at all, such as NaN; None if there is none, or no notes are collected."""
+        path_and_message = find_problem(value, self._here) if self._is_stored else None
+        return None if path_and_message is None else Problem(*path_and_message)
 
-    def _leaf(self, value: Any, back: Any) -> None:
+    def _leaf(self, value: Any, loaded: Any) -> None:
+        """Compare two values that have no parts, and record any difference."""
         cls: Any = type(value)
         kind = kind_of_class(cls)
         if kind == "array":
-            if (difference := arrays.difference(value, back)) is not None:
+            if (difference := arrays.difference(value, loaded)) is not None:
                 self.changes.append(Loss(self._here, f"{self._place} changes when it is stored: {difference}"))
         elif isinstance(value, datetime | time) and scalars.name_of(type(value)) != "NaTType":
-            self._moment(value, back)
-        elif is_equal(value, back):
+            self._moment(value, loaded)
+        elif is_equal(value, loaded):
             return
+        # These compare by identity, so being unequal means nothing. Compare an object's attributes instead.
         elif kind in LIVE and (kind != "object" or cls.__eq__ is object.__eq__):
-            if kind == "object" and not self.is_same(*map(self._attributes, (value, back))):
+            if kind == "object" and not self.is_same(*map(self._attributes, (value, loaded))):
                 self._change(value)
-        elif not (_is_nan(value) and _is_nan(back) and (not self._is_stored or scalars.name_of(type(value)))):
+        # NaN never equals itself. Two NaNs count as the same if they are numpy or pandas scalars, or no notes are
+        # collected.
+        elif not (_is_nan(value) and _is_nan(loaded) and (not self._is_stored or scalars.name_of(type(value)))):
             self._change(value)
 
     def _attributes(self, live: Any) -> dict[str, Any]:
         """Those of an instance of an unknown class that are compared. Only a custom serializer stores one."""
-        held = getattr(live, "__dict__", {})
-        return {name: part for name, part in held.items() if self._is_stored or type(part) in SCALARS}
+        attributes = getattr(live, "__dict__", {})
+        return {name: part for name, part in attributes.items() if self._is_stored or type(part) in SCALARS}
 
-    def _moment(self, value: datetime | time, back: Any) -> None:
+    def _moment(self, value: datetime | time, loaded: Any) -> None:
+        """Compare two datetimes or times, and record a changed instant or a lost time zone."""
         zone = value.tzinfo
-        is_same = value.replace(tzinfo=None) == back.replace(tzinfo=None) and value.utcoffset() == back.utcoffset()
-        if not is_same and value != back:
+        is_same = value.replace(tzinfo=None) == loaded.replace(tzinfo=None) and value.utcoffset() == loaded.utcoffset()
+        if not is_same and value != loaded:
             self._change(value)
-        elif zone is not None and zone.utcoffset(None) is None and not _is_same_zone(zone, back.tzinfo):
+        # A zone without a fixed offset has rules, such as daylight saving time, that the stored offset does not keep.
+        elif zone is not None and zone.utcoffset(None) is None and not _is_same_zone(zone, loaded.tzinfo):
             self._lose("loses its time zone; only a zoneinfo.ZoneInfo is kept, and not through a custom serializer")
 
     def _change(self, value: Any) -> None:
+        """Record that the current part comes back unequal: as a problem if JSON cannot hold it, else as a change."""
         if (problem := self._problem_in(value)) is not None:
             self.problems.append(problem)
         else:
             self.changes.append(Loss(self._here, f"{self._place} changes when it is stored as JSON"))
 
-    def _sequence(self, value: Any, back: Any) -> Notes:
-        if len(value) != len(back):
+    def _sequence(self, value: Any, loaded: Any) -> Notes:
+        if len(value) != len(loaded):
             self._change(value)
             return {}
-        return self._by_position("items", value, back)
+        return self._by_position("items", value, loaded)
 
-    def _by_position(self, name: str, parts: Collection[Any], others: Collection[Any]) -> Notes:
+    def _by_position(self, note_key: str, parts: Collection[Any], loaded_parts: Collection[Any]) -> Notes:
+        """Compare two collections of equal length item by item, and return their notes under `note_key`."""
         classes = set(map(type, parts))
-        if classes <= SCALARS and classes == set(map(type, others)) and list(parts) == list(others):
+        if classes <= SCALARS and classes == set(map(type, loaded_parts)) and list(parts) == list(loaded_parts):
             return {}
         positions = range(len(parts))
-        found = self._by_columns(None, positions, parts, others) if len(parts) >= MANY else None
-        if found is None:
-            found = self._parts(None, zip(positions, parts, others, strict=True))
-        return {name: list(map(found.get, range(max(found) + 1), repeat(0)))} if found else {}
+        notes_by_position = self._by_columns(None, positions, parts, loaded_parts) if len(parts) >= MANY else None
+        if notes_by_position is None:
+            notes_by_position = self._parts(None, zip(positions, parts, loaded_parts, strict=True))
+        # The list ends at the last item that has notes, and 0 stands for an item without any.
+        return (
+            {note_key: list(map(notes_by_position.get, range(max(notes_by_position) + 1), repeat(0)))}
+            if notes_by_position
+            else {}
+        )
 
     def _by_columns(
-        self, owner: type | None, keys: Iterable[Any], parts: Iterable[Any], others: Iterable[Any]
+        self, owner: type | None, keys: Iterable[Any], parts: Iterable[Any], loaded_parts: Iterable[Any]
     ) -> dict[Any, Notes] | None:
-        """As `_parts`, without a call for each; None if one of them needs a closer look."""
-        excluding = {cls for cls, _ in self._excluded}
-        if not (self._is_stored and self._is_regular) or owner in excluding:
+        """Return the same as `_parts`, by the fast path for long collections; None if `_parts` must be used."""
+        classes_with_exclusions = {cls for cls, _ in self._excluded}
+        if not (self._is_stored and self._is_regular) or owner in classes_with_exclusions:
             return None
         try:
-            notes = SameColumns(excluding, _notes_on_leaf).compare(list(parts), list(others), len(self._path))
+            notes = SameColumns(classes_with_exclusions, _notes_on_leaf).compare(
+                list(parts), list(loaded_parts), len(self._path)
+            )
         except IrregularError:
             self._is_regular = False
             return None
         return dict(compress(zip(keys, cast("list[Notes]", notes), strict=True), notes))
 
     def _parts(self, owner: type | None, triples: Iterable[tuple[Any, Any, Any]]) -> dict[Any, Notes]:
-        """Notes by key, for the (key, part, part that came back) of a container or a record."""
-        found, path, excluded = {}, self._path, self._excluded
+        """Compare the parts of one container or record, and return the notes by key.
+
+        Args:
+            owner: the record's class, `dict` for a mapping with string keys, or None for any other container.
+            triples: for each part, its key, its original value and its loaded value.
+        """
+        notes_by_key, path, excluded = {}, self._path, self._excluded
         path.append(None)
         self._owners.append(owner)
-        for key, part, other in triples:
+        for key, part, loaded in triples:
             cls = type(part)
-            if cls is type(other):  # the most common parts, without a call
+            if cls is type(loaded):  # Fast path: handle the most common parts without a recursive call.
                 if cls in FLAT or (cls is datetime and (part.tzinfo is None or part.tzinfo is UTC) and not part.fold):
-                    if part == other:
+                    if part == loaded:
                         continue
-                elif cls is list and SCALARS.issuperset(map(type, part)) and is_equal(part, other):
+                elif cls is list and SCALARS.issuperset(map(type, part)) and is_equal(part, loaded):
                     continue
             path[-1] = key
-            if excluded and (owner, key) in excluded and not self._is_written(part, other):
+            if excluded and (owner, key) in excluded and not self._is_written(part, loaded):
                 advice = "remove exclude from it, or pass the value in another way"
                 self._lose(f"is excluded from JSON, so its value is lost; {advice}", is_excluded=True)
-            elif other is _MISSING or part is _MISSING:
+            elif loaded is _MISSING or part is _MISSING:
                 self._change(None)
-            elif notes := self.compare(part, other):
-                found[key] = notes
+            elif notes := self.compare(part, loaded):
+                notes_by_key[key] = notes
         path.pop()
         self._owners.pop()
-        return found
+        return notes_by_key
 
-    def _is_written(self, part: Any, other: Any) -> bool:
-        """Whether a field that may be excluded comes back all the same: as its default, or as it was not excluded."""
-        if self.is_same(part, other):
+    def _is_written(self, part: Any, loaded: Any) -> bool:
+        """Return whether a possibly excluded field survives, because it has its default or was written after all."""
+        if self.is_same(part, loaded):
             return True
         trial = RoundTrip(self._excluded)
-        trial.compare(part, other)
+        trial.compare(part, loaded)
         return not (trial.changes or trial.problems)
 
-    def _mapping(self, value: Mapping[Any, Any], back: Mapping[Any, Any]) -> Notes:
-        if isinstance(value, defaultdict) and value.default_factory is not getattr(back, "default_factory", None):
+    def _mapping(self, value: Mapping[Any, Any], loaded: Mapping[Any, Any]) -> Notes:
+        """Compare two mappings: by name if all keys are strings, and otherwise their keys and values by position."""
+        if isinstance(value, defaultdict) and value.default_factory is not getattr(loaded, "default_factory", None):
             self._lose("loses its default_factory; use a built-in class such as list or int, or a plain dict")
-        if set(map(type, value)) | set(map(type, back)) <= {str}:
-            if value.keys() != back.keys() and (problem := self._problem_in(dict.fromkeys(value))):
+        if set(map(type, value)) | set(map(type, loaded)) <= {str}:
+            if value.keys() != loaded.keys() and (problem := self._problem_in(dict.fromkeys(value))):
                 self.problems.append(problem)
-            return self._by_name(dict, value, back)
-        if len(value) != len(back):
+            return self._by_name(dict, value, loaded)
+        if len(value) != len(loaded):
             self._change(value)
             return {}
         self._is_key = True
-        keys = self._by_position("keys", value.keys(), back.keys())
+        key_notes = self._by_position("keys", value.keys(), loaded.keys())
         self._is_key = False
-        return keys | self._by_position("items", value.values(), back.values())
+        return key_notes | self._by_position("items", value.values(), loaded.values())
 
-    def _by_name(self, owner: type, parts: Mapping[str, Any], others: Mapping[str, Any]) -> Notes:
-        if tuple(parts) == tuple(others):
+    def _by_name(self, owner: type, parts: Mapping[str, Any], loaded_parts: Mapping[str, Any]) -> Notes:
+        """Compare the fields of a record or the values of a mapping by name, and return their notes as ``fields``."""
+        if tuple(parts) == tuple(loaded_parts):
             is_long = owner is dict and len(parts) >= MANY
-            found = self._by_columns(owner, parts, parts.values(), others.values()) if is_long else None
-            if found is None:
-                found = self._parts(owner, zip(parts, parts.values(), others.values(), strict=True))
+            notes_by_name = self._by_columns(owner, parts, parts.values(), loaded_parts.values()) if is_long else None
+            if notes_by_name is None:
+                notes_by_name = self._parts(owner, zip(parts, parts.values(), loaded_parts.values(), strict=True))
         else:
-            names = dict.fromkeys((*parts, *others))
-            found = self._parts(owner, ((one, parts.get(one, _MISSING), others.get(one, _MISSING)) for one in names))
-        return {"fields": found} if found else {}
+            names = dict.fromkeys((*parts, *loaded_parts))
+            notes_by_name = self._parts(
+                owner, ((name, parts.get(name, _MISSING), loaded_parts.get(name, _MISSING)) for name in names)
+            )
+        return {"fields": notes_by_name} if notes_by_name else {}
 
-    def _set(self, value: Collection[Any], back: Collection[Any]) -> Notes:
-        if set(map(type, value)) <= SCALARS and value == back:
+    def _set(self, value: Collection[Any], loaded: Collection[Any]) -> Notes:
+        """Compare two sets, pairing their members by `label_of`."""
+        if set(map(type, value)) <= SCALARS and value == loaded:
             return {}
-        members, others = ({label_of(one): one for one in group} for group in (value, back))
-        if members.keys() != others.keys():
-            if value != back:
+        members, loaded_members = ({label_of(member): member for member in group} for group in (value, loaded))
+        if members.keys() != loaded_members.keys():
+            if value != loaded:
                 self._change(value)
             return {}
         labels = sorted(members)
-        found = self._parts(None, ((at, members[label], others[label]) for at, label in enumerate(labels)))
-        return {"members": {labels[at]: notes for at, notes in found.items()}} if found else {}
+        notes_by_index = self._parts(
+            None, ((index, members[label], loaded_members[label]) for index, label in enumerate(labels))
+        )
+        return {"members": {labels[index]: notes for index, notes in notes_by_index.items()}} if notes_by_index else {}
 
-    def _model(self, value: BaseModel, back: BaseModel) -> Notes:
-        cls, parts, others = type(value), value.__dict__, back.__dict__
-        has_only_fields = parts.keys() == others.keys() == cls.__pydantic_fields__.keys()
-        if not has_only_fields or value.__pydantic_extra__ or back.__pydantic_extra__:
-            parts, others = fields_of(value), fields_of(back)
-        notes = self._by_name(cls, parts, others)
-        if value.__pydantic_fields_set__ != back.__pydantic_fields_set__:
+    def _model(self, value: BaseModel, loaded: BaseModel) -> Notes:
+        """Compare two pydantic models: their fields, which of those were set, and their private attributes."""
+        cls, parts, loaded_parts = type(value), value.__dict__, loaded.__dict__
+        # Usually `__dict__` holds exactly the fields, which saves building a dict for each model.
+        has_only_fields = parts.keys() == loaded_parts.keys() == cls.__pydantic_fields__.keys()
+        if not has_only_fields or value.__pydantic_extra__ or loaded.__pydantic_extra__:
+            parts, loaded_parts = fields_of(value), fields_of(loaded)
+        notes = self._by_name(cls, parts, loaded_parts)
+        if value.__pydantic_fields_set__ != loaded.__pydantic_fields_set__:
             notes["set"] = sorted(value.__pydantic_fields_set__)
         if private := getattr(value, "__pydantic_private__", None):
-            self._unstored(cls, "private attribute", private, back.__pydantic_private__ or {})
+            self._unstored(cls, "private attribute", private, loaded.__pydantic_private__ or {})
         return notes
 
-    def _record(self, value: Any, back: Any) -> Notes:
+    def _record(self, value: Any, loaded: Any) -> Notes:
+        """Compare two records other than models. An attribute that is not a field is a loss unless it is recreated."""
         cls, parts = type(value), fields_of(value)
-        held = getattr(value, "__dict__", parts)
-        if others := held.keys() - parts.keys():
-            names = [name for name in sorted(others) if not isinstance(getattr(cls, name, None), cached_property)]
-            self._unstored(cls, "attribute", {name: held[name] for name in names if name[:2] != "__"}, vars(back))
-        return self._by_name(cls, parts, fields_of(back))
+        attributes = getattr(value, "__dict__", parts)
+        if non_fields := attributes.keys() - parts.keys():
+            names = [name for name in sorted(non_fields) if not isinstance(getattr(cls, name, None), cached_property)]
+            self._unstored(
+                cls, "attribute", {name: attributes[name] for name in names if name[:2] != "__"}, vars(loaded)
+            )
+        return self._by_name(cls, parts, fields_of(loaded))
 
-    def _unstored(self, cls: type, what: str, parts: Mapping[str, Any], others: Mapping[str, Any]) -> None:
-        for name, part in parts.items():
-            if name not in others or not self.is_same(part, others[name]):
-                text = f"the {what} {cls.__name__}.{name} is not stored, so its value is lost; make it a field"
+    def _unstored(
+        self, cls: type, attribute_kind: str, attributes: Mapping[str, Any], loaded_attributes: Mapping[str, Any]
+    ) -> None:
+        """Record a loss for each attribute that is not stored and does not come back with the same value."""
+        for name, part in attributes.items():
+            if name not in loaded_attributes or not self.is_same(part, loaded_attributes[name]):
+                text = (
+                    f"the {attribute_kind} {cls.__name__}.{name} is not stored, so its value is lost; make it a field"
+                )
                 self.losses.append(Loss(f"{self._here}.{name}", text))
 
     def _lose(self, text: str, *, is_excluded: bool = False) -> None:
+        """Record a loss of the current part. `text` completes a sentence whose subject is `_place`."""
         self.losses.append(Loss(self._here, f"{self._place} {text}", is_excluded))
 
     @property
     def _here(self) -> str:
+        """The path of the part being compared, such as ``$.items[2].price``."""
         return path_of(tuple(self._path))
 
     @property
     def _place(self) -> str:
-        """The innermost field that holds the part that is being compared."""
+        """How messages name the part being compared: by its innermost record field, as in "the field Order.total".
+
+        Outside of records, it is named by a key of a dict, or as "an item" or "the value".
+        """
         steps = list(zip(self._owners, self._path, strict=False))
         fields = [f"{owner.__name__}.{key}" for owner, key in steps if owner not in (None, dict)]
         if steps and steps[-1] in self._excluded and steps[-1][0] is dict:
@@ -351,25 +431,27 @@ class RoundTrip:
         return f"the field {fields[-1]}" if fields else "an item" if steps else "the value"
 
 
-def _notes_on_leaf(value: Any, back: Any) -> Notes | None:
-    trip = RoundTrip()
-    notes = trip.compare(value, back)
-    return None if trip.losses or trip.changes or trip.problems else notes
+def _notes_on_leaf(value: Any, loaded: Any) -> Notes | None:
+    """Return the notes for a value without parts; None if it does not come back the same even with notes."""
+    round_trip = RoundTrip()
+    notes = round_trip.compare(value, loaded)
+    return None if round_trip.losses or round_trip.changes or round_trip.problems else notes
 
 
-def is_same(one: Any, other: Any) -> bool:
-    """Whether two values that were read from JSON are equal, also if they hold arrays or numpy's NaN."""
-    kinds = set(map(kind_of_class, classes_in(one)))
-    return ("array" not in kinds and is_equal(one, other)) or (
-        kinds.isdisjoint(LIVE) and RoundTrip().is_same(one, other)
+def is_same(first: Any, second: Any) -> bool:
+    """Return whether two values that were read from JSON are equal, even if they hold arrays or numpy's NaN."""
+    kinds = set(map(kind_of_class, classes_in(first)))
+    return ("array" not in kinds and is_equal(first, second)) or (
+        kinds.isdisjoint(LIVE) and RoundTrip().is_same(first, second)
     )
 
 
-def is_equal(one: Any, other: Any) -> bool:
-    """Whether `==` says so."""
+def is_equal(first: Any, second: Any) -> bool:
+    """Return ``first == second`` as a bool; False if the comparison raises."""
     try:
-        return bool(one == other)
-    except Exception:  # noqa: BLE001 - arrays and NA have no truth value, and each library has its own error
+        return bool(first == second)
+    # Arrays and pandas' NA have no truth value, and each library raises its own error.
+    except Exception:  # noqa: BLE001
         return False
 
 
@@ -377,5 +459,5 @@ def _is_nan(value: Any) -> bool:
     return kind_of(value) == "atom" and not is_equal(value, value)
 
 
-def _is_same_zone(one: Any, other: Any) -> bool:
-    return type(one) is type(other) and str(one) == str(other)
+def _is_same_zone(first: Any, second: Any) -> bool:
+    return type(first) is type(second) and str(first) == str(second)

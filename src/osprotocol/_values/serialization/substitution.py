@@ -1,4 +1,9 @@
-"""Replaces the parts of a value that pydantic would get wrong, without changing the value."""
+"""Replaces the parts of a value that pydantic would reject or get wrong, leaving the original value unchanged.
+
+The value belongs to the user's code, so every container or record on the way to a replaced part is copied.
+`replace_parts` is the general tool. The functions after it handle Django's lazy strings, pandas' time classes, and the
+subclasses of dict that validation turns into plain dicts.
+"""
 
 from __future__ import annotations
 
@@ -19,43 +24,55 @@ from osprotocol._values.serialization.restoration import class_note, details_of,
 from osprotocol.errors import InvalidValueError
 
 DICTS: Final[frozenset[type]] = frozenset((OrderedDict, Counter, defaultdict))
-"""The subclasses of dict that notes can bring back."""
+"""The subclasses of dict that a value's type metadata can restore."""
 _DJANGO_LAZY: Final = "django.utils.functional"
 
 
 def replace_parts(
     value: Any,
-    is_meant: Callable[[type], bool],
+    should_replace: Callable[[type], bool],
     replace: Callable[[Any, str], Any],
     what: str,
     skipped: Collection[tuple[type, str]] = (),
 ) -> Any:
-    """A value with something else for some parts. What holds such a part is copied, not changed.
+    """Return a value with some parts replaced, or the same object if there are none.
+
+    The containers and records that hold a replaced part are copied by `with_parts`. Keys of mappings are not replaced.
 
     Args:
-        value: the value.
-        is_meant: which parts, by their class.
-        replace: is given such a part and its path.
+        value: the value to search, which may itself be replaced.
+        should_replace: selects the parts by their class.
+        replace: takes a selected part and its path, and returns the replacement, which is searched too.
         what: how errors name the value.
-        skipped: fields that stay as they are, as (class, name).
+        skipped: the fields to leave as they are, as (class, name).
+
+    Raises:
+        InvalidValueError: the value is nested too deeply, or contains itself.
     """
 
     def visit(part: Any, path: str, depth: int) -> Any:
         if depth > limits.JSON_DEPTH:
             raise InvalidValueError(what, ((path, TOO_DEEP),))
-        if is_meant(type(part)):
+        if should_replace(type(part)):
             part = replace(part, path)
-        if type(part) in SCALARS or not any(map(is_meant, classes_in(part))):
+        if type(part) in SCALARS or not any(map(should_replace, classes_in(part))):
             return part
-        parts = [(key, one) for key, one in parts_of(part) if (type(part), key) not in skipped]
-        changed = {key: made for key, one in parts if (made := visit(one, path_to(path, key), depth + 1)) is not one}
+        parts = [(key, child) for key, child in parts_of(part) if (type(part), key) not in skipped]
+        changed = {
+            key: replaced
+            for key, child in parts
+            if (replaced := visit(child, path_to(path, key), depth + 1)) is not child
+        }
         return with_parts(part, changed) if changed else part
 
     return visit(value, "$", 0)
 
 
 def with_parts(value: Any, changed: dict[Any, Any]) -> Any:
-    """A copy of a container or record with other values for some of its keys, indexes or fields."""
+    """Return a shallow copy of a container or record, with new values for some keys, indexes or fields.
+
+    Records, tuples and `Drained` lists keep their class. Any mapping becomes a dict, and any other collection a list.
+    """
     kind = kind_of(value)
     if kind == "mapping":
         return {**value, **changed}
@@ -64,26 +81,30 @@ def with_parts(value: Any, changed: dict[Any, Any]) -> Any:
         if isinstance(value, tuple):
             return tuple.__new__(type(value), items)
         return Drained(items) if type(value) is Drained else items
-    made = copy(value)
+    record = copy(value)
     for name, part in changed.items():
-        set_field(made, name, part)
-    return made
+        set_field(record, name, part)
+    return record
 
 
 def is_lazy_text(cls: type) -> bool:
-    """Whether it is the class of a text that Django makes on demand, such as a lazy translation."""
+    """Return whether a class is one of Django's lazy strings, such as the result of `gettext_lazy`."""
+    # A Promise can stand for any type. Only one that stands for a str has the methods of str.
     return getattr(sys.modules.get(_DJANGO_LAZY), "Promise", None) in cls.__mro__ and hasattr(cls, "casefold")
 
 
 def with_plain_text(value: Any, what: str) -> Any:
-    """A value with its lazy texts as strings, in the language that is active here."""
+    """Return a value with Django's lazy strings converted to `str`, in the currently active language."""
     if _DJANGO_LAZY not in sys.modules:
         return value
     return with_dict_classes(replace_parts(value, is_lazy_text, lambda part, path: str(part), what), value)
 
 
 def with_plain_times(value: Any, classes: Collection[type], what: str) -> Any:
-    """A value without pandas' NaT and Timedelta, which pydantic cannot write. `classes` are those in the value."""
+    """Return a value with pandas' NaT as None and its Timedelta as a `timedelta`, which pydantic can write.
+
+    `classes` are all the classes in the value.
+    """
     return replace_parts(value, _is_odd_time, _plain_time, what) if any(map(_is_odd_time, classes)) else value
 
 
@@ -95,15 +116,24 @@ def _plain_time(part: Any, path: str) -> timedelta | None:
     return timedelta(part.days, part.seconds, part.microseconds) if isinstance(part, timedelta) else None
 
 
-def with_dict_classes(valid: Any, given: Any, depth: int = 0) -> Any:
-    """A validated value in which the `DICTS` that were given for a dict still have their class."""
+def with_dict_classes(valid: Any, original: Any, depth: int = 0) -> Any:
+    """Return a validated value in which each of the `DICTS` has the class that it had in the `original` value.
+
+    Only lists, tuples and dicts are searched, and only where both values have the same shape.
+    """
     cls = type(valid)
-    if valid is given or depth > limits.JSON_DEPTH:
+    if valid is original or depth > limits.JSON_DEPTH:
         return valid
-    if cls in (list, tuple) and type(given) is cls and len(valid) == len(given):
-        return cls([with_dict_classes(one, other, depth + 1) for one, other in zip(valid, given, strict=True)])
-    if cls is not dict or not isinstance(given, dict) or valid.keys() != given.keys():
+    if cls in (list, tuple) and type(original) is cls and len(valid) == len(original):
+        return cls(
+            [
+                with_dict_classes(item, original_item, depth + 1)
+                for item, original_item in zip(valid, original, strict=True)
+            ]
+        )
+    if cls is not dict or not isinstance(original, dict) or valid.keys() != original.keys():
         return valid
-    made = {key: with_dict_classes(part, given[key], depth + 1) for key, part in valid.items()}
-    notes = class_note(type(given), dict) | details_of(given)
-    return made if type(given) is defaultdict and "factory" not in notes else restore_itself(made, notes)
+    rebuilt = {key: with_dict_classes(part, original[key], depth + 1) for key, part in valid.items()}
+    notes = class_note(type(original), dict) | details_of(original)
+    # A defaultdict whose factory cannot be stored stays a plain dict.
+    return rebuilt if type(original) is defaultdict and "factory" not in notes else restore_itself(rebuilt, notes)

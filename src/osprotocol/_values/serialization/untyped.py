@@ -1,7 +1,11 @@
-"""Values whose type only their receiver knows: messages, answers, payloads and edits.
+"""Writes values whose type only their receiver knows: messages, answers, payloads and edits.
 
-They take the steps of `Codec.dump`, but their JSON and notes must suit any receiver, also one that wants plain JSON.
-The check assumes a receiver that declares the sender's classes. It may declare others, so a difference is a warning.
+The sender has no declared type to validate against, so the value is written according to its own classes. Otherwise the
+stages are those of `Codec.dump`. The JSON must suit any receiver, even one that wants plain JSON. So must the *notes*,
+the entries of the type metadata that restore what JSON loses (see `restoration.py`).
+
+To find losses, each *record* (a model, a dataclass or the like) is read back as if the receiver declared the sender's
+class. The receiver may declare another, so a difference is only a warning.
 """
 
 from __future__ import annotations
@@ -39,20 +43,33 @@ from osprotocol.documents import File, Link
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
 Role: TypeAlias = Literal["message", "answer", "reply", "edit", "editable", "shown"]
-"""What a value is: the last two are payloads. One that is only shown is never read back; its annex only marks secrets.
+"""What a value is for, which decides how it is written.
 
-A record in a message has all its fields by name; elsewhere it is written as its class says, with aliases.
+    message   a message or a call that is sent to a run
+    answer    the answer to a request for input
+    reply     a run's reply to a call
+    edit      the edited value that comes with an approval
+    editable  a payload that an approver may edit
+    shown     a payload that is only shown; it is not read back, and its type metadata only marks secrets
+
+In a message, a record has all its fields under their names. In any other role, it is written as its class specifies,
+with aliases.
 """
 _Own: TypeAlias = dict[int, Notes]
-"""By the id of a record, the notes that only its own class needs, such as for a `Decimal` in an `Any` field."""
+"""By the id of a record, the notes that apply only if it is read as its own class, as for a `Decimal` in `Any`."""
 _INDEX = re.compile(r"\[\d+\]")
+"""Matches a list index in a path. Warnings omit indexes, so that all items of a list share one."""
 
 
 def dump_untyped(value: Any, what: str, role: Role) -> str:
-    """JSON of a value, or of an `ValueWithMetadata`, with the annex from which a receiver's type can restore it.
+    """Return the JSON of a value, followed by the type metadata with which a receiver's type can restore it.
+
+    The value may also be an `Annexed`: JSON data from outside, with the type metadata that came with it. `what` is how
+    errors and warnings name the value. Losses are reported as `RuntimeWarning`s.
 
     Raises:
-        InvalidValueError: it has no JSON form. LimitExceededError: it is too large.
+        InvalidValueError: the value has no JSON form.
+        LimitExceededError: the JSON is too large for the role.
     """
     value, metadata = value if isinstance(value, ValueWithMetadata) else (value, "")
     limit_name = "VALUE_BYTES" if role in ("message", "answer", "reply") else "PAYLOAD_BYTES"
@@ -61,10 +78,10 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
         value = _without_iterators(value, what, Allowance(what, limit_name))
         classes = classes_in(value)
     is_plain = classes <= PLAIN
-    is_restored = not is_plain and role not in ("shown", "reply")
+    needs_notes = not is_plain and role not in ("shown", "reply")
     writable = with_plain_times(value, classes, what)
-    data, ordered = _write(writable, classes, what, role, is_restored=is_restored)
-    if is_restored:
+    data, ordered = _write(writable, classes, what, role, needs_notes=needs_notes)
+    if needs_notes:
         notes = _checked_notes(value, writable, classes, what, role)
         metadata = metadata_for(notes | _provenance(ordered, classes).as_notes())
     size = len(data) + len(metadata)
@@ -72,86 +89,113 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
     if size > limit:
         raise LimitExceededError(what, size, limit_name, limit)
     text = data.decode() + metadata
-    needs_mark = role != "reply" and not is_plain and any(map(schema_with_secrets, classes))  # viewers see no reply
+    # A reply needs no mark for its secrets, because viewers never see it.
+    needs_mark = role != "reply" and not is_plain and any(map(schema_with_secrets, classes))
     return marked(text, value) if needs_mark else text
 
 
-def _write(value: Any, classes: set[type], what: str, role: Role, *, is_restored: bool) -> tuple[bytes, Any]:
-    """The JSON of a value, and the value with its sets in the order of that JSON."""
-    if problem := find_problem(value, allows_binary=is_restored):
+def _write(value: Any, classes: set[type], what: str, role: Role, *, needs_notes: bool) -> tuple[bytes, Any]:
+    """Return the JSON of a value, and a copy of the value whose sets iterate in the order of that JSON.
+
+    `needs_notes` says that notes will be stored too, which allows bytes that are not UTF-8.
+    """
+    if problem := find_problem(value, allows_binary=needs_notes):
         raise InvalidValueError(what, (problem,))
     try:
         ordered = with_sorted_sets(value) if classes & SETS else value
-        is_prepared = is_restored or any(map(_has_ignored_serializers, classes - PLAIN))
-        data = _data(ordered, by_name=role == "message") if is_prepared else ordered
+        needs_conversion = needs_notes or any(map(_has_ignored_serializers, classes - PLAIN))
+        data = _data(ordered, by_name=role == "message") if needs_conversion else ordered
         return to_json(data, fallback=to_data), ordered
     except WRITE_ERRORS as error:
         raise unwritable(what, value, error) from None
 
 
 def _checked_notes(value: Any, writable: Any, classes: set[type], what: str, role: Role) -> Notes:
-    """The notes that restore a value. Warns of what they do not bring back."""
+    """Return the notes that restore a value, and warn about whatever they do not bring back.
+
+    `writable` is the same value after `with_plain_times`.
+    """
     reasons = {reason for compiled in filter(None, map(_record_type, classes)) for reason in compiled.needs_exact}
     # Only a message is written by name, so only there can a name be mistaken for an alias.
     is_exact = bool(reasons) if role == "message" else "init" in reasons
-    own: _Own = {}
-    warn_of_losses(what, list(_losses(value, writable, role, is_exact, own)))
-    notes = _notes(writable, own)
+    own_notes: _Own = {}
+    warn_of_losses(what, list(_losses(value, writable, role, is_exact, own_notes)))
+    notes = _notes(writable, own_notes)
     return notes | {"exact": True} if is_exact else notes
 
 
 def _provenance(value: Any, classes: set[type]) -> Provenance:
-    bases = {name_of(cls): [name_of(one) for one in cls.__mro__[1:] if declared_fields(one)] for cls in classes}
-    bases = {name: bases[name] for name in sorted(bases) if bases[name]}
-    return Provenance(layout_of(value), bases_by_class=bases, count_by_class=dict(sorted(census(value).items())))
+    """Return the note on a sender's classes. It includes their bases, since the receiver may declare only a base."""
+    bases_by_class = {
+        name_of(cls): [name_of(base) for base in cls.__mro__[1:] if declared_fields(base)] for cls in classes
+    }
+    bases_by_class = {name: bases_by_class[name] for name in sorted(bases_by_class) if bases_by_class[name]}
+    return Provenance(
+        layout_of(value), bases_by_class=bases_by_class, count_by_class=dict(sorted(census(value).items()))
+    )
 
 
 def dump_undeclared(value: Any, what: str, role: Literal["reply", "shown"]) -> str:
-    """As `dump_untyped`, for a receiver that declares no type. Records become dicts; the annex names other classes."""
+    """Return the JSON of a value for a receiver that declares no type at all.
+
+    Unlike with `dump_untyped`, the type metadata also names classes such as `tuple` or `datetime`, because no type will
+    restore them. Records come back as dicts.
+    """
     text = dump_untyped(value, what, role)
     return text.rstrip() + metadata_for(notes_in(text) | _class_notes(value, from_json(text)))
 
 
 def _class_notes(value: Any, data: Any) -> Notes:
-    """The notes that turn the JSON data of a value back into it, as far as that needs none of the user's classes."""
+    """Return the notes that turn JSON `data` back into `value`, as far as that needs none of the user's classes."""
     if isinstance(value, RootModel):
         return _class_notes(value.root, data)
     notes, kind = class_note(type(value), type(data)), kind_of(value)
     if not isinstance(data, dict | list):
-        # The serializer of a record may have written it in a form of its own.
+        # The serializer of an enclosing record may have used its own format, which the note could not parse.
         return notes | details_of(value) if notes and to_json(value).strip(b'"').decode() == data else {}
-    parts, inside = dict(parts_of(in_order(value) if type(value) in SETS else value)), dict[str, Any]()
+    parts, inner_notes = dict(parts_of(in_order(value) if type(value) in SETS else value)), dict[str, Any]()
     if kind == "record" and isinstance(data, dict):
         fields = getattr(value, "__pydantic_fields__", {})
         parts |= {field.serialization_alias: parts.get(name) for name, field in fields.items()}
-        inside = {"items": [_class_notes(parts.get(key), one) for key, one in data.items()]}
+        inner_notes = {"items": [_class_notes(parts.get(key), field_data) for key, field_data in data.items()]}
     elif len(parts) == len(data):
-        inside = {"items": list(map(_class_notes, parts.values(), data.values() if isinstance(data, dict) else data))}
-        inside["keys"] = list(map(_class_notes, parts, data)) if isinstance(data, dict) else ()
-    return notes | {name: inner for name, inner in inside.items() if any(inner)}
+        inner_notes = {
+            "items": list(map(_class_notes, parts.values(), data.values() if isinstance(data, dict) else data))
+        }
+        inner_notes["keys"] = list(map(_class_notes, parts, data)) if isinstance(data, dict) else ()
+    return notes | {name: inner for name, inner in inner_notes.items() if any(inner)}
 
 
-def _without_iterators(value: Any, what: str, within: Allowance) -> Any:
-    def read(lazy: Iterable[Any], path: str) -> Any:
-        return lazy if kind_of(lazy) == "object" else within.drain(lazy)
+def _without_iterators(value: Any, what: str, budget: Allowance) -> Any:
+    """Return a value with its iterators and ranges read into lists, within a budget. Other iterables are left."""
+
+    def read(iterable: Iterable[Any], path: str) -> Any:
+        return iterable if kind_of(iterable) == "object" else budget.drain(iterable)
 
     return replace_parts(value, is_lazy, read, what)
 
 
 def _record_type(cls: type) -> CompiledType | None:
+    """Return the compiled type of a model or a dataclass; None for other classes, or if it cannot be compiled."""
     try:
         return compiled_type(cls) if issubclass(cls, BaseModel) or is_dataclass(cls) else None
     except UnsupportedTypeError:
-        return None  # its fields may have a JSON form all the same
+        return None  # Its fields may still have a JSON form.
 
 
 def _has_ignored_serializers(cls: type) -> bool:
-    """Whether it is a dataclass with serializers of the user's, which `to_json` would not apply."""
+    """Return whether a class is a standard dataclass with user-defined serializers, which `to_json` would ignore."""
     return is_dataclass(cls) and not hasattr(cls, "__pydantic_serializer__") and may_encrypt(cls)
 
 
 def _data(value: Any, by_name: bool, is_in_record: bool = False) -> Any:
-    """What `to_json` is to write of a value."""
+    """Return the data to pass to `to_json` for a value.
+
+    Args:
+        value: the value, or a part of it.
+        by_name: write records by their field names, as in a message, instead of as their classes specify.
+        is_in_record: whether the value is inside a record. Bytes are encoded only outside of records.
+    """
     kind = kind_of(value)
     if kind in ("sequence", "set"):
         return [_data(part, by_name, is_in_record) for part in value]
@@ -163,8 +207,10 @@ def _data(value: Any, by_name: bool, is_in_record: bool = False) -> Any:
 
 
 def _record_data(record: Any, by_name: bool) -> Any:
+    """Return the data to pass to `to_json` for a record, in which fields that its class encrypts stay encrypted."""
     cls: type = type(record)
     compiled = _record_type(cls)
+    # The class could not read the plain values of its fields, so its own serializer has to write them.
     if compiled is not None and compiled.has_own_json:
         write = compiled.serializer.to_python
         return write(record, mode="json", by_alias=not by_name, fallback=to_data, warnings=False)
@@ -175,75 +221,90 @@ def _record_data(record: Any, by_name: bool) -> Any:
     return with_encrypted_fields(record, data) if may_encrypt(cls) else data
 
 
-def _losses(value: Any, writable: Any, role: Role, is_exact: bool, own: _Own) -> Iterator[Loss]:
-    """What differs when each outermost record, array, time and numpy scalar in a value is read as its own class."""
-    cls, trip = type(value), _round_trip(value, writable, role, is_exact, own)
-    is_open = hasattr(cls, "__parameters__") and cls.__parameters__ != ()  # its receiver declares the type variables
-    if trip is not None:
-        yield from trip.losses
-        yield from () if role == "editable" else trip.changes  # the code gets untouched fields as it gave them
-        if trip.problems and not is_open:
-            problem = trip.problems[0]
+def _losses(value: Any, writable: Any, role: Role, is_exact: bool, own_notes: _Own) -> Iterator[Loss]:
+    """Yield what differs when each outermost record, array, time and numpy scalar is read back as its own class.
+
+    Notes that are found on the way are added to `own_notes`.
+    """
+    cls, round_trip = type(value), _round_trip(value, writable, role, is_exact, own_notes)
+    # The receiver fills in a generic class's type variables. Reading without them proves nothing, so its parts are
+    # checked one by one.
+    is_generic = hasattr(cls, "__parameters__") and cls.__parameters__ != ()
+    if round_trip is not None:
+        yield from round_trip.losses
+        # Changes to an editable payload do no harm: unedited fields are returned as the code passed them.
+        yield from () if role == "editable" else round_trip.changes
+        if round_trip.problems and not is_generic:
+            problem = round_trip.problems[0]
             yield Loss(problem.path, f"{cls.__name__}{_INDEX.sub('[]', problem.path[1:])}: {problem.message}")
-    if trip is None or is_open:
-        for (key, part), (_, written) in zip(parts_of(value), parts_of(writable), strict=True):
-            yield from () if type(key) in SCALARS else _losses(key, key, role, is_exact, own)
-            yield from () if type(part) in SCALARS else _losses(part, written, role, is_exact, own)
+    if round_trip is None or is_generic:
+        for (key, part), (_, writable_part) in zip(parts_of(value), parts_of(writable), strict=True):
+            yield from () if type(key) in SCALARS else _losses(key, key, role, is_exact, own_notes)
+            yield from () if type(part) in SCALARS else _losses(part, writable_part, role, is_exact, own_notes)
 
 
-def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool, own: _Own) -> RoundTrip | None:
-    """None if its class does not read it. A receiver that declares that class rejects it, so nothing is silent."""
+def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool, own_notes: _Own) -> RoundTrip | None:
+    """Read a value back as its own class, and return the comparison.
+
+    Return None if the value needs no check, or if its class rejects the JSON. A receiver that declares the class then
+    rejects it too, so nothing is lost silently. Differences that notes for this class alone can undo are added to
+    `own_notes`.
+
+    Raises:
+        InvalidValueError: a serializer reorders records, so that a union would read them as the wrong classes.
+    """
     cls = _class_of_receiver(value)
     if cls is None:
         return None
     try:
         compiled = compiled_type(cls)
-        back, may_swap = _read_back(compiled, writable, role, is_exact)
-        back = restore(back, _notes(writable, own))
+        loaded, may_swap = _read_back(compiled, writable, role, is_exact)
+        loaded = restore(loaded, _notes(writable, own_notes))
         if role in ("edit", "editable") and not classes_in(value).isdisjoint((File, Link)):
-            back = replace_parts(back, lambda cls: cls is dict, _as_document, role)
-        trip = RoundTrip(compiled.excluded)
-        trip.compare_restored(value, back)
+            loaded = replace_parts(loaded, lambda cls: cls is dict, _as_document, role)
+        round_trip = RoundTrip(compiled.excluded)
+        round_trip.compare_restored(value, loaded)
         may_have_own_notes = role in ("message", "answer") and kind_of(value) == "record"
-        if may_have_own_notes and (trip.problems or trip.losses):
-            trip = RoundTrip(compiled.excluded)
-            own[id(writable)] = trip.compare(value, back) or own.get(id(writable), {})
-    except Exception:  # noqa: BLE001 - a validator of the user's may raise anything
+        if may_have_own_notes and (round_trip.problems or round_trip.losses):
+            round_trip = RoundTrip(compiled.excluded)
+            own_notes[id(writable)] = round_trip.compare(value, loaded) or own_notes.get(id(writable), {})
+    # The user's validators may raise anything.
+    except Exception:  # noqa: BLE001
         return None
-    if may_swap and trip.changes and role != "editable":
+    if may_swap and round_trip.changes and role != "editable":
         problem = f"a serializer of {cls.__name__} may swap the classes in a union; change the value in a validator"
         raise InvalidValueError(role, (("$", problem),))
-    return trip
+    return round_trip
 
 
 def _class_of_receiver(value: Any) -> type | None:
-    """The class that a receiver would declare for a value; None for containers, and for what needs no check."""
+    """Return the class that a receiver would declare for a value; None for containers and values that are safe."""
     cls = type(value)
     if scalars.name_of(cls) is not None:
         return cls
     if isinstance(value, datetime):
-        return datetime  # no receiver can declare a subclass
+        return datetime  # A receiver cannot declare a subclass of datetime.
     may_change = kind_of(value) in ("record", "array") or isinstance(value, time | timedelta)
     return cls if may_change else None
 
 
 def _read_back(compiled: CompiledType, value: Any, role: Role, is_exact: bool) -> tuple[Any, bool]:
-    """What a type reads from the JSON of a value, and whether a serializer may have swapped a union's classes."""
+    """Return what a type reads from a value's JSON, and whether a serializer may have swapped a union's classes."""
     data = to_json(_data(value, by_name=role == "message"), fallback=to_data)
     if not compiled.members.rivals:
         return (compiled.exact if is_exact else compiled.usual).validate_json(data), False
-    written = Provenance(layout_of(value))
-    back, is_tagged = compiled.read(data, written, is_exact=is_exact)
-    return back, is_tagged and compiled.has_serializers and compiled.is_rearranged(value, data, written)
+    provenance = Provenance(layout_of(value))
+    loaded, is_tagged = compiled.read(data, provenance, is_exact=is_exact)
+    return loaded, is_tagged and compiled.has_serializers and compiled.is_rearranged(value, data, provenance)
 
 
 def _as_document(part: dict[str, Any], path: str) -> Any:
-    """An approval returns files and links even where the type does not declare them."""
+    """Convert a dict that describes a `File` or a `Link`, as an approval does even if its type declares neither."""
     return File.validate(part) if attachment_of(part) else link_of(part) or part
 
 
-def _notes(value: Any, own: _Own) -> Notes:
-    """The notes that hold whatever type reads the value: none of them overrides a declared class."""
+def _notes(value: Any, own_notes: _Own) -> Notes:
+    """Return the notes that are valid for any receiver. None of them overrides a class that the receiver declares."""
     if kind_of(value) == "array":
         return {"array": True}
     notes: Notes = {"binary": True} if isinstance(value, bytes) and not is_utf8(value) else details_of(value)
@@ -251,31 +312,32 @@ def _notes(value: Any, own: _Own) -> Notes:
         return notes | scalars.notes_on(value)
     if isinstance(value, BaseModel) and value.model_fields_set != fields_of(value).keys():
         notes["set"] = sorted(value.model_fields_set)
-    if own.get(id(value)):
-        notes["own"] = {type(value).__name__: own[id(value)]}
+    if own_notes.get(id(value)):
+        notes["own"] = {type(value).__name__: own_notes[id(value)]}
     parts = dict(parts_of(value))
-    return notes | _notes_on_parts(value, parts, own) | _notes_on_keys(value, parts, own)
+    return notes | _notes_on_parts(value, parts, own_notes) | _notes_on_keys(value, parts, own_notes)
 
 
-def _notes_on_parts(value: Any, parts: dict[Any, Any], own: _Own) -> Notes:
-    """The notes on what a value holds: by label in a set, by name where all keys are text, else by position."""
-    found = {}
+def _notes_on_parts(value: Any, parts: dict[Any, Any], own_notes: _Own) -> Notes:
+    """Return the notes on a value's parts: by label in a set, by name if all keys are strings, else by position."""
+    notes_by_key = {}
     for key, part in parts.items():
         if type(part) in SCALARS:
             continue
-        if inner := _notes(part, own):
-            found[key] = inner
-    if not found:
+        if inner := _notes(part, own_notes):
+            notes_by_key[key] = inner
+    if not notes_by_key:
         return {}
     if kind_of(value) == "set":
-        return {"members": {label_of(parts[key]): inner for key, inner in found.items()}}
+        return {"members": {label_of(parts[key]): inner for key, inner in notes_by_key.items()}}
     if all(type(key) is str for key in parts):
-        return {"fields": found}
-    return {"items": [found.get(key, 0) for key in parts]}
+        return {"fields": notes_by_key}
+    return {"items": [notes_by_key.get(key, 0) for key in parts]}
 
 
-def _notes_on_keys(value: Any, keys: Collection[Any], own: _Own) -> Notes:
+def _notes_on_keys(value: Any, keys: Collection[Any], own_notes: _Own) -> Notes:
+    """Return the notes on the keys of a mapping whose keys are not all strings, such as datetimes with zones."""
     if kind_of(value) != "mapping" or all(type(key) is str for key in keys):
         return {}
-    found = [_notes(key, own) or 0 for key in keys]
-    return {"keys": found} if any(found) else {}
+    key_notes = [_notes(key, own_notes) or 0 for key in keys]
+    return {"keys": key_notes} if any(key_notes) else {}
