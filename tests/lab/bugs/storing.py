@@ -179,8 +179,8 @@ BUGS = (
         "a cursor is one too far",
         "the last run of each page is on no page",
         "_engine/views/lists.py",
-        "following = str(keys[limit - 1]) if len(keys) > limit else None",
-        "following = str(keys[limit]) if len(keys) > limit else None",
+        "next_cursor = str(listed[limit - 1].key) if len(listed) > limit else None",
+        "next_cursor = str(listed[limit].key) if len(listed) > limit else None",
         Node(
             "tests/conformance/test_embedded.py"
             "::test_the_embedded_engine_keeps_the_sentence[a_new_run_does_not_shift_a_page-lingering]"
