@@ -233,7 +233,7 @@ def _is_read(codec: Codec[Any], tree: Any, parent: dict[str, Any], key: str, met
         tree: the whole parsed JSON. It is changed briefly, and then restored.
         parent: the object in `tree` that has the key.
         key: the key to probe.
-        type_metadata: appended to the JSON, so that unions read the same classes as before.
+        metadata: the type metadata to append, so that unions read the same classes as before.
     """
     original, value = to_json(tree) + metadata.encode(), parent[key]
     parent[key] = _PROBE

@@ -230,7 +230,7 @@ class RoundTrip:
             self._change(value)
 
     def _attributes(self, live: Any) -> dict[str, Any]:
-        """Those of an instance of an unknown class that are compared. Only a custom serializer stores one."""
+        """Return the attributes by which a live object is compared. Only a custom serializer can store one."""
         attributes = getattr(live, "__dict__", {})
         return {name: part for name, part in attributes.items() if self._is_stored or type(part) in SCALARS}
 

@@ -50,7 +50,7 @@ Role: TypeAlias = Literal["message", "answer", "reply", "edit", "editable", "sho
     reply     a run's reply to a call
     edit      the edited value that comes with an approval
     editable  a payload that an approver may edit
-    shown     a payload that is only shown; it is not read back, and its type metadata only marks secrets
+    shown     a payload that is only shown; `dump_untyped` does not check it, and only marks its secrets
 
 In a message, a record has all its fields under their names. In any other role, it is written as its class specifies,
 with aliases.
@@ -64,8 +64,8 @@ _INDEX = re.compile(r"\[\d+\]")
 def dump_untyped(value: Any, what: str, role: Role) -> str:
     """Return the JSON of a value, followed by the type metadata with which a receiver's type can restore it.
 
-    The value may also be an `Annexed`: JSON data from outside, with the type metadata that came with it. `what` is how
-    errors and warnings name the value. Losses are reported as `RuntimeWarning`s.
+    The value may also be a `ValueWithMetadata`: JSON data from outside, with the type metadata that came with it.
+    `what` is how errors and warnings name the value. Losses are reported as `RuntimeWarning`s.
 
     Raises:
         InvalidValueError: the value has no JSON form.
