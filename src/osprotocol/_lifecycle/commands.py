@@ -482,17 +482,24 @@ class AddStarters(NamedTuple):
     """The other names of these people, which the store fills in."""
 
 
+class Arrival(NamedTuple):
+    """When a message arrived for a run."""
+
+    at: int
+    after_event: int  # the number of the run's last event at that time
+
+
 class Deliver(NamedTuple):
     """Deliver a message to the request that waits for it. `number` is the message's row.
 
-    If the message arrived before the wait began, `sent` is its time and the number of the run's last event then.
+    If the message arrived before the wait began, `sent` says when.
     """
 
     request_id: str
     by: str
     value: str
     number: int
-    sent: tuple[int, int] | None = None
+    sent: Arrival | None = None
 
 
 class RefuseAnswer(NamedTuple):

@@ -67,7 +67,8 @@ class Editable:
         self.schema: dict[str, Any] = dict(edit) if is_schema else self._codec.schema()
         problem = find_problem(self.schema) or next(iter(problems_of(self.schema)), None) if is_schema else None
         if problem is not None:
-            raise InvalidOptionError(_EDIT, f"is not a JSON Schema: {problem[0]} {problem[1]}")
+            path, message = problem
+            raise InvalidOptionError(_EDIT, f"is not a JSON Schema: {path} {message}")
         self._payload, self._asked = payload, self.load(payload)
         # Loading the JSON runs the validators a second time. If that changes a field, keep a copy of the original, so
         # that `approved` can restore the field.

@@ -8,6 +8,7 @@ is valid only while ``epoch`` equals the run's epoch. Replay does not read it.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from osprotocol._lifecycle.commands import Entry, FailedTry, RetryNow
 from osprotocol._lifecycle.state import RunState
@@ -18,12 +19,19 @@ DELAY_SKIPPED = "run.delay-skipped"
 """The type of the event that `RetryNow` adds."""
 
 
-def retry_of(state: RunState) -> tuple[int, FailedTry] | None:
+class FailureSeries(NamedTuple):
+    """The failures of a run since its last progress."""
+
+    since: int  # the instant of the first
+    last: FailedTry
+
+
+def retry_of(state: RunState) -> FailureSeries | None:
     """Return since when a run has been retrying, and its last failed try; None if the run is not retrying."""
     match decode_or(state.retrying, list, []):
         # `state.epoch` is a value pattern, so a column with another epoch does not match.
         case [state.epoch, int(since), int(at), int(until), step, dict(data)] if not state.is_final:
-            return since, FailedTry(at, until, step, data)
+            return FailureSeries(since, FailedTry(at, until, step, data))
     return None
 
 
@@ -46,7 +54,7 @@ def note_steps(state: RunState, retrying: Sequence[FailedTry], entries: Sequence
     """
     current, types = retry_of(state), {entry.type for entry in entries}
     attempt_lacks_progress = (
-        current is not None and current[1].step is None and bool(types) and "step.completed" not in types
+        current is not None and current.last.step is None and bool(types) and "step.completed" not in types
     )
     if retrying:
         note_failure(state, retrying[-1])
@@ -70,6 +78,6 @@ def retry_now(transition: Transition, command: RetryNow) -> None:
     if current is None and not (state.attempt and state.retry_at):
         raise transition.rejection("skip the retry delay", "it is not retrying")
     if current is not None:
-        note_failure(state, current[1]._replace(until=min(current[1].until, transition.now - state.paused_us)))
+        note_failure(state, current.last._replace(until=min(current.last.until, transition.now - state.paused_us)))
     transition.set(retry_at=None)
     transition.wake(transition.emit(DELAY_SKIPPED, {"by": command.by}))

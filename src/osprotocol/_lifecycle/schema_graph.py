@@ -56,10 +56,10 @@ def subschemas(root: Subschema) -> list[tuple[str, Subschema]]:
         inner = [(path + step, child) for step, child in _children(schema, _ALL)]
         if isinstance(target := resolve(schema.get("$ref"), root), dict):
             inner.append(("$" + schema["$ref"][1:].replace("/", "."), target))
-        for entry in inner:
-            if id(entry[1]) not in seen:
-                seen.add(id(entry[1]))
-                entries.append(entry)
+        for child_path, child in inner:
+            if id(child) not in seen:
+                seen.add(id(child))
+                entries.append((child_path, child))
     return entries
 
 

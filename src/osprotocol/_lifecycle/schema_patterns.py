@@ -42,9 +42,10 @@ class Pattern:
 def keyword_for(pattern: str) -> str | None:
     """Return the custom keyword that replaces ``pattern`` for a regular expression; None if that is invalid."""
     try:
-        return _compile(pattern)[0]
+        keyword, _ = _compile(pattern)
     except ValueError:
         return None
+    return keyword
 
 
 @lru_cache(maxsize=256)

@@ -19,8 +19,6 @@ from osprotocol._values.json import digest, encode
 STEP_QUEUED: Final = "step.queued"
 STEP_WOKEN: Final = "step.woken"
 Reason = Literal["concurrency", "rate", "pause"]
-SlotKey = tuple[int, int, int]
-"""The key of the run, the epoch of its claim, and the number of the slot."""
 DIGEST_CHARACTERS: Final = 20
 """The length of a key's digest in the name of a queue."""
 
@@ -41,6 +39,14 @@ class LimitedCall(NamedTuple):
     quota: Quota
 
 
+class SlotKey(NamedTuple):
+    """The primary key of a `StepSlot`."""
+
+    run: int
+    epoch: int
+    number: int
+
+
 class StepSlot(NamedTuple):
     """The slot that one try holds.
 
@@ -58,7 +64,7 @@ class StepSlot(NamedTuple):
     @property
     def key(self) -> SlotKey:
         """The values that identify the slot's row."""
-        return self.run, self.epoch, self.number
+        return SlotKey(self.run, self.epoch, self.number)
 
 
 class Declaration(NamedTuple):

@@ -362,7 +362,8 @@ def deliver(transition: Transition, command: Deliver) -> None:
     ready = _ready_to_answer(transition, command, ("message",))
     if ready is not None:
         response = _response_record(transition, VoterSlot(command.by), command.by, None, None)
-        sent = {} if command.sent is None else {"sent": {"at": command.sent[0], "afterEvent": command.sent[1]}}
+        arrival = command.sent
+        sent = {} if arrival is None else {"sent": {"at": arrival.at, "afterEvent": arrival.after_event}}
         _close_with_answer(transition, ready[0], response, command.value, {"message": command.number, **sent})
 
 

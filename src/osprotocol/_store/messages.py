@@ -297,7 +297,8 @@ def _deliver_next(transaction: Transaction, state: RunState, request: RequestSta
         among = topic_of(name, key), scope.since, until
         while rows := transaction.rows("next_message", *among, state.key, state.event - _EVENTS_BACK, after):
             message, value, by, at, event = rows[0]
-            if _deliver(transaction, request, message, value, by, (at, event or 0)) or not _problems(request, value):
+            arrival = c.Arrival(at, after_event=event or 0)
+            if _deliver(transaction, request, message, value, by, arrival) or not _problems(request, value):
                 return
 
 
@@ -312,7 +313,7 @@ def _deliver(
     message: int,
     value: str,
     by: str,
-    sent: tuple[int, int] | None = None,
+    sent: c.Arrival | None = None,
 ) -> bool:
     """Deliver a message to a wait, and return whether it was accepted. An invalid one is skipped and logged."""
     problems = _problems(request, value)

@@ -105,10 +105,11 @@ def step_aside(transaction: Transaction, run: int, epoch: int, position: str) ->
 def free_slots_of(transaction: Transaction, worker: int, *, but: Container[SlotKey] = ()) -> None:
     """Free the slots of a worker, except some."""
     _opened(transaction).writes.flush()
-    rows = [row for row in transaction.rows("step_slots_of_worker", worker) if row[:3] not in but]
-    _open_all(transaction, (line for *_, line in rows))
-    for run, epoch, number, line in rows:
-        _open(transaction, line).free_slot((run, epoch, number))
+    rows = transaction.rows("step_slots_of_worker", worker)
+    line_by_slot = {slot: line for *key, line in rows if (slot := SlotKey._make(key)) not in but}
+    _open_all(transaction, line_by_slot.values())
+    for slot, line in line_by_slot.items():
+        _open(transaction, line).free_slot(slot)
 
 
 def restate_slots(transaction: Transaction, worker: int, held: Collection[StepSlot]) -> None:

@@ -38,7 +38,7 @@ def limit_waits_of(reader: Reader, run: RunState) -> list[LimitWait]:
     if not waits:
         return []
     retry = retry_of(run)
-    retried_step = None if retry is None else retry[1].step
+    retried_step = None if retry is None else retry.last.step
     wait_by_limit: dict[str, StepWait] = {}
     for wait in sorted(waits, key=lambda wait: wait.step != retried_step):
         _, name, _ = decode(wait.line)

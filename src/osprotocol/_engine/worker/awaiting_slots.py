@@ -85,7 +85,7 @@ def _behind_relays(awaited: list[str], relayed_by_run: dict[str, list[str]]) -> 
 def _changes(reader: Reader, worker: int | None, waits: dict[StepSlot, list[str]]) -> dict[SlotKey, str | None]:
     """Return what to write. It compares with the store, where restating a slot or a failover clears the column."""
     rows = reader.rows("awaiting_slots_of_worker", (worker,))
-    stored = {(run, epoch, number): awaited for run, epoch, number, awaited in rows}
+    stored = {SlotKey(run, epoch, number): awaited for run, epoch, number, awaited in rows}
     wanted = {slot.key: _most_hopeful(reader, awaited) for slot, awaited in waits.items()}
     return {key: wanted.get(key) for key in sorted(stored | wanted) if stored.get(key) != wanted.get(key)}
 
