@@ -314,7 +314,7 @@ class Execution(Generic[R_co]):
                 raise CorruptDatabaseError(f"journal of run {self.id}", "the record of its result is damaged")
             data = expanded(value)
             if data is value and (found := large_value_in(value)) is not None:
-                data = await self._read(found[0])
+                data = await self._read(found.digest)
             output: R_co = (Codec(Any, "result") if self._workflow is None else self._workflow.output).load(data)
             return output
         raise error_of(self.snapshot)

@@ -129,7 +129,7 @@ class Messenger:
         if large is None:
             data = str(value_in(answer, "value")).encode()
         else:
-            data = await self.readers.read(lambda reader: reader.value(large[0]), ())
+            data = await self.readers.read(lambda reader: reader.value(large.digest), ())
         if outcome != "replied":
             raise CallError(run_id, call.name, outcome, decode(data), outcome != "invalid")
         return data

@@ -26,9 +26,9 @@ def read_state(reader: Reader, key: int) -> bytes:
     """Return a run's state as a JSON object. Its annex has the notes of the values, and marks their secrets."""
     fields, notes, secrets = [], {}, {}
     events = [(one, large_value_in(one.value or "")) for one in reader.durable(published_events(reader.query, key))]
-    reader.prefetch("value_parts", (large[:1] for _, large in events if large))
+    reader.prefetch("value_parts", ((large.digest,) for _, large in events if large))
     for event, large in events:
-        text = str(value_in(event.value or "", "value")) if large is None else reader.value(large[0]).decode()
+        text = str(value_in(event.value or "", "value")) if large is None else reader.value(large.digest).decode()
         fields.append(f"{encode(event.name)}:{without_metadata(text)}")
         if found := notes_in(text):
             notes[event.name], secrets[event.name] = found, found.pop(SECRETS, {})

@@ -193,7 +193,7 @@ def input_in(rows: Rows, started: Event) -> bytes:
     if isinstance(text, Large):
         return text.data
     large = large_value_in(text)
-    return text.encode() if large is None else _read_value(rows, large[0])
+    return text.encode() if large is None else _read_value(rows, large.digest)
 
 
 def last_successor(find: Callable[[str], RunState | None], run_id: str) -> RunState | None:

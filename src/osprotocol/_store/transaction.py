@@ -664,7 +664,7 @@ class Transaction(ABC):
         """Store the large values in the pending rows, and record which runs use them."""
         texts = [(run, event.value) for run, event in self._rows]
         texts += [(request.run, request.answer) for request in self._requests.values()]
-        used = {(found[0], run): _data_of(text) for run, text in texts if text and (found := large_value_in(text))}
+        used = {(found.digest, run): _data_of(text) for run, text in texts if text and (found := large_value_in(text))}
         for request in self._requests.values():
             if isinstance(request.payload, WithFiles):
                 used |= {(digest, request.run): data for digest, data in request.payload.contents.items()}
@@ -679,7 +679,7 @@ class Transaction(ABC):
         Other transactions that add or remove a use of the same value wait until this one ends.
         """
         if (found := large_value_in(text)) is not None:
-            self._use(holder, found[0], _data_of(text))
+            self._use(holder, found.digest, _data_of(text))
 
     def _use(self, holder: int, digest: str, data: bytes | None) -> None:
         self.lock(f"value {digest}")

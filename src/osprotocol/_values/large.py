@@ -12,7 +12,7 @@ value, for example how a child run ended. The value is then their last field; se
 from __future__ import annotations
 
 import re
-from typing import Any, Final, TypeGuard
+from typing import Any, Final, NamedTuple, TypeGuard
 
 from pydantic_core import from_json
 
@@ -91,10 +91,17 @@ def needs_loading(text: str | None) -> bool:
     return text is not None and text[:1] == " " and type(text) is not Large
 
 
-def large_value_in(text: str) -> tuple[str, int] | None:
+class LargeValue(NamedTuple):
+    """What a placeholder says about the large value for which it stands."""
+
+    digest: str  # under which the value is stored
+    size: int  # of its JSON, in bytes
+
+
+def large_value_in(text: str) -> LargeValue | None:
     """Return the digest and size of the large value in a record; None if it has none."""
     match = _PLACEHOLDER.search(text) if text[:1] == " " else None
-    return None if match is None else (match[1], int(match[2]))
+    return None if match is None else LargeValue(match[1], int(match[2]))
 
 
 def is_placeholder(text: str) -> bool:

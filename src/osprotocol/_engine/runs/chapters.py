@@ -95,7 +95,7 @@ def _release_unused_values(transaction: Transaction, key: int, unstored: list[Ev
         return
     texts = [text for (text,) in transaction.rows("large_texts", key)]
     texts += [event.value or "" for event in unstored]
-    unused = held - {found[0] for found in map(large_value_in, texts) if found}
+    unused = held - {found.digest for found in map(large_value_in, texts) if found}
     unused = unused.difference(*(digests_in(text) for (text,) in transaction.rows("payloads_with_files", key)))
     for digest in unused:
         transaction.execute("delete_use", key, digest)

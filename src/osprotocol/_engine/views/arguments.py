@@ -65,7 +65,7 @@ class Arguments:
         text = scalar(reader.rows_for_display("input_of_run", (key,))) or "null"
         try:
             if large := large_value_in(text):
-                text = reader.value(large[0]).decode()
+                text = reader.value(large.digest).decode()
             value = hide(from_json(text), mark_of(text)) if self.fragment in text.lower() else None
         except (CorruptDatabaseError, ValueError):
             return False

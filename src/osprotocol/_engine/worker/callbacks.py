@@ -214,7 +214,7 @@ class Callbacks:
             return
         text = event.value or ""
         if options.on_complete is not None and needs_loading(text) and (found := large_value_in(text)):
-            data = await self._host.readers.read(lambda reader: reader.value(found[0]), ())  # it ended elsewhere
+            data = await self._host.readers.read(lambda reader: reader.value(found.digest), ())  # it ended elsewhere
             event = event._replace(value=with_loaded_value(text, data))
         for name, function, args in _calls(options, state, event):
             await self.call_back(state.key, name, function, *args, run=state)

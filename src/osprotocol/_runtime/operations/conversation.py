@@ -112,7 +112,7 @@ def _has_changed(answer: str, text: str, value: Any) -> bool:
     """Return whether a reply differs from a stored answer. The order of a set may differ in each process."""
     has_sets = not classes_in(value).isdisjoint((set, frozenset))
     if (large := large_value_in(answer)) is not None:
-        return not has_sets and large[0] != digest(text.encode())
+        return not has_sets and large.digest != digest(text.encode())
     before, now = decode(answer)["value"], decode(text)
     return bool(_unordered(before) != _unordered(now) if has_sets else before != now)
 

@@ -93,4 +93,4 @@ def fetch_now(attempt: Attempt, text: str) -> str:
 
 def _read_large(text: str, reader: Reader) -> Large:
     found = large_value_in(text)
-    return with_loaded_value(text, b"null" if found is None else reader.value(found[0]))
+    return with_loaded_value(text, b"null" if found is None else reader.value(found.digest))

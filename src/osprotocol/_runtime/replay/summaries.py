@@ -40,7 +40,7 @@ class EventCounts:
             if event.value:
                 self.size += len(event.value)
                 if (large := large_value_in(event.value)) is not None:
-                    self.size += large[1]
+                    self.size += large.size
 
     @property
     def exempt_from_limit(self) -> int:

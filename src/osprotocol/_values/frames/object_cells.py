@@ -16,7 +16,7 @@ from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from io import BytesIO
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -24,15 +24,23 @@ from osprotocol._foundation import limits
 from osprotocol._values.frames import scalars
 from osprotocol._values.inspection.kinds import SCALARS
 
-_AS_TEXT: Final[dict[type, tuple[Callable[[Any], str], Callable[[str], Any]]]] = {
-    Decimal: (str, Decimal),
-    UUID: (str, UUID),
-    complex: (str, complex),
-    date: (date.isoformat, date.fromisoformat),
-    bytes: (lambda data: b64encode(data).decode(), b64decode),
+
+class _TextForm(NamedTuple):
+    """How the values of a class are stored as one string."""
+
+    format: Callable[[Any], str]
+    parse: Callable[[str], Any]
+
+
+_AS_TEXT: Final[dict[type, _TextForm]] = {
+    Decimal: _TextForm(str, Decimal),
+    UUID: _TextForm(str, UUID),
+    complex: _TextForm(str, complex),
+    date: _TextForm(date.isoformat, date.fromisoformat),
+    bytes: _TextForm(lambda data: b64encode(data).decode(), b64decode),
 }
-"""The classes that are stored as one string, with the functions that format and parse that string."""
-_READERS: Final = {cls.__name__: read for cls, (_, read) in _AS_TEXT.items()}
+"""The classes that are stored as one string."""
+_READERS: Final = {cls.__name__: form.parse for cls, form in _AS_TEXT.items()}
 _COLLECTIONS: Final = {cls.__name__: cls for cls in (list, tuple, set, frozenset)}
 
 
@@ -53,7 +61,7 @@ def _data(cell: Any, depth: int) -> Any:
     if depth > limits.JSON_DEPTH:
         raise ValueError("it is nested too deeply")
     if cls in _AS_TEXT:
-        return [cls.__name__, _AS_TEXT[cls][0](cell)]
+        return [cls.__name__, _AS_TEXT[cls].format(cell)]
     if cls is dict or cls in _COLLECTIONS.values():
         parts = [part for pair in cell.items() for part in pair] if cls is dict else cell
         return [cls.__name__, *(_data(part, depth + 1) for part in parts)]

@@ -83,7 +83,8 @@ def with_sorted_sets(value: Any, *, in_records: bool = True) -> Any:
             result_by_id[id(part)] = part, part  # ends the recursion if the part contains itself
             if depth <= limits.JSON_DEPTH and SETS & classes_in(part):
                 result_by_id[id(part)] = part, _stand_in(part, partial(visit, depth + 1), in_records)
-        return result_by_id[id(part)][1]
+        _, replacement = result_by_id[id(part)]
+        return replacement
 
     try:
         return visit(0, value) if _is_sorting.get() else value

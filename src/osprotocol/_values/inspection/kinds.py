@@ -130,7 +130,8 @@ def attributes_of(instance: Any) -> dict[str, Any]:
     state: Any = object.__getstate__(instance)
     # With slots, the state is a pair: the instance dict or None, and the values of the slots.
     if isinstance(state, tuple):
-        return {**(state[0] or {}), **state[1]}
+        attributes, slots = state
+        return {**(attributes or {}), **slots}
     return dict(state or {})
 
 

@@ -158,7 +158,8 @@ class Writer:
         if cls in SCALARS and find_problem(value) is None:
             return value
         if id(value) in self._written:
-            return {TYPE: _SAME, "value": self._written[id(value)][0]}
+            number, _ = self._written[id(value)]
+            return {TYPE: _SAME, "value": number}
         # One level of a value can take several levels of JSON: the tagged object, its list of items, and a pair.
         if self._depth > limits.JSON_DEPTH // 4:
             raise UnstorableError(value)

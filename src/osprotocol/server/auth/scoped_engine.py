@@ -283,9 +283,9 @@ class ScopedEngine:
         if self._who.workflows is not None and await self._is_of_hidden_child(update.run_id, digest):
             raise ValueNotFoundError(run_id, digest)
         result = None if update.result is None else large_value_in(update.result)
-        is_result = result is not None and result[0] == digest
+        is_result = result is not None and result.digest == digest
         if self._fully:
-            if result is None or not is_result or result[1] > WHOLE_BYTES:
+            if result is None or not is_result or result.size > WHOLE_BYTES:
                 advice = "viewers can download only results up to 1 MiB; use the role operator, approver or admin"
                 raise NotPermittedError(self._who.name, "download this value", advice)
             data = b"".join([part async for part in self._engine.read_value(update.run_id, digest)])
