@@ -29,8 +29,8 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.operations.children.run_child import outcomes, run_child
-from osprotocol._runtime.operations.steps.execute import execute
+from osprotocol._runtime.operations.children import outcomes, run_child
+from osprotocol._runtime.operations.steps import execute
 from osprotocol._runtime.operations.steps.step_try import Try
 from osprotocol._runtime.replay.history import History
 from osprotocol._sqlite import backup, store

@@ -24,7 +24,7 @@ async def job(ctx: Context) -> str:
 """
 _SUBPROCESS = """
 import subprocess
-from osprotocol._runtime.operations import step_try
+from osprotocol._runtime.operations.steps import step_try
 
 async def signal_the_worker_late(attempt, wait=step_try.wait_for_stop_notice):
     asyncio.get_running_loop().call_soon(signal.raise_signal, signal.SIGTERM)

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.slow
 _STEP = """
 import ctypes
 from osprotocol._runtime.core.pools import process_pool
-from osprotocol._runtime.operations import interruption
+from osprotocol._runtime.operations.steps import interruption
 
 process_pool.STOP_NOTICE_S = interruption.STOP_NOTICE_S = 0.05
 

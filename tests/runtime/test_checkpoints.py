@@ -19,7 +19,7 @@ from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation import limits
 from osprotocol._runtime.checkpoint_checks import dump_checkpoint
 from osprotocol._runtime.core.pools import checkpoints
-from osprotocol._runtime.operations.steps.execute import checkpoint
+from osprotocol._runtime.operations.steps import checkpoint
 from osprotocol._runtime.replay import undone_checkpoints
 from osprotocol._store.checkpoints import CheckpointOwner, put_checkpoints
 from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError, RunFailedError, StoreError

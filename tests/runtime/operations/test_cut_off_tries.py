@@ -10,7 +10,7 @@ import pytest
 from osprotocol import Context, Limit, Retry, current_step, step, task, testing, workflow
 from osprotocol._lifecycle import decide
 from osprotocol._runtime.core import write_buffer
-from osprotocol._runtime.operations.steps.execute import execute
+from osprotocol._runtime.operations.steps import execute
 from osprotocol.errors import StepTimedOutError
 from tests.runtime.connected import connected
 

@@ -11,7 +11,7 @@ from osprotocol import Retry, step, testing
 from osprotocol._lifecycle import decide
 from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._runtime.operations.sagas.abandoned import AbandonedBlocks
-from osprotocol._runtime.operations.steps.execute import abandoned_threads
+from osprotocol._runtime.operations.steps import abandoned_threads
 from osprotocol.errors import StepFailedError, TerminalError
 from tests.runtime.connected import connected
 from tests.runtime.sagas.effects import (
