@@ -107,7 +107,8 @@ class _Executor:
         if opened is not None and opened.done() and opened.exception() is None:
             opened.get_loop().run_until_complete(opened.result().close())
         step.flush_progress()
-        self._events.send(outcome[0], request.number, *outcome[1:])
+        kind, *details = outcome
+        self._events.send(kind, request.number, *details)
         if (tracer := current_tracer()) is not None and (self._flush is None or self._flush.done()):
             self._flush = tracer.flush()  # now, because this process may be killed at any time
 

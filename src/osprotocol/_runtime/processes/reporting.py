@@ -8,7 +8,7 @@ import signal
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from osprotocol import _compat
 from osprotocol._foundation import limits
@@ -93,6 +93,14 @@ class Events:
         return answer
 
 
+class _Progress(NamedTuple):
+    """The arguments of `report_progress`. Its members are sent, and not the tuple."""
+
+    current: int
+    total: int
+    message: str | None
+
+
 class ProcessStep(CurrentStep):
     """What `current_step()` returns in a step process. It checks its arguments here, so that errors reach the step."""
 
@@ -109,7 +117,7 @@ class ProcessStep(CurrentStep):
         self._saves, self._exits_after_saves = 0, request.exits_after_saves
         self._cancelled = threading.Event()
         self._progress_lock = threading.RLock()
-        self._unsent: tuple[int, int, str | None] | None = None
+        self._unsent: _Progress | None = None
         self._next_progress_at = 0.0
 
     @property
@@ -162,7 +170,9 @@ class ProcessStep(CurrentStep):
             os._exit(1)  # `testing.verify` simulates a crash here
 
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
-        progress = int(current), int(total), None if message is None else str(message)[: limits.TEXT_CHARACTERS]
+        current, total = int(current), int(total)
+        text = None if message is None else str(message)[: limits.TEXT_CHARACTERS]
+        progress = _Progress(current, total, text)
         if self._events.is_forked:
             return
         with self._progress_lock:  # a tight loop must not flood the worker
@@ -194,13 +204,20 @@ class ProcessStep(CurrentStep):
         self._events.send("part", self.number, text.encode())
 
 
+class _LogLevels(NamedTuple):
+    """The worker's log levels that a step process has applied."""
+
+    by_logger: dict[str, int]
+    disabled: int  # the level of `logging.disable`
+
+
 class Forwarder(RootHandler):
     """Passes each record to the worker's logger of the same name, whose handlers print it and store it."""
 
     def __init__(self, events: Events) -> None:
         super().__init__()
         self._events = events
-        self._levels: tuple[dict[str, int], int] = {}, 0
+        self._levels = _LogLevels({}, 0)
         watch_logging()
         logging.getLogger().addHandler(self)
         logging.Logger.isEnabledFor = own_logging.enabling(logging.Logger.isEnabledFor, running.get)  # type: ignore[method-assign]
@@ -237,9 +254,9 @@ class Forwarder(RootHandler):
         application_packages.update(packages)
         if environment.logs_warnings:
             logging.captureWarnings(True)
-        levels = environment.log_levels, environment.log_disabled
+        levels = _LogLevels(environment.log_levels, environment.log_disabled)
         if force or levels != self._levels:
-            for name, level in (dict.fromkeys(self._levels[0], logging.NOTSET) | environment.log_levels).items():
+            for name, level in (dict.fromkeys(self._levels.by_logger, logging.NOTSET) | environment.log_levels).items():
                 logging.getLogger(name).setLevel(level)
                 if name == MAIN:
                     logging.getLogger(MAIN_ALIAS).setLevel(level)

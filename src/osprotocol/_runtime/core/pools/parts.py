@@ -63,6 +63,33 @@ class Row(NamedTuple):
     epoch: int | None
 
 
+class _StoredRow(NamedTuple):
+    """What a try remembers of a stored `Row`, to delete the oldest rows when there are too many parts."""
+
+    number: int  # of the row's first part, in the run
+    parts: int
+    size_bytes: int
+
+
+class _SentPart(NamedTuple):
+    """A part that a try has sent."""
+
+    draft: object  # under which the part can be withdrawn; None if it cannot
+    json: bytes
+
+
+class _SegmentContent(NamedTuple):
+    """The content of a `Segment` of a kept stream, before it has its numbers."""
+
+    numbers: int  # how many it takes: one for each part, or one for a marker
+    data: str | None  # JSON of the list of parts; None when the try has ended
+
+
+_RESET = _SegmentContent(1, "[]")
+"""A segment without parts, which makes readers discard those of the try before."""
+_END = _SegmentContent(1, None)
+
+
 class StepParts:
     """Buffers the parts that one try of a step sends, from any thread.
 
@@ -82,7 +109,7 @@ class StepParts:
         self._lock = threading.Lock()
         self._is_over = False
         self._waiting: deque[bytes] = deque()
-        self._stored: deque[tuple[int, int, int]] = deque()
+        self._stored: deque[_StoredRow] = deque()
         self._bytes = self._stored_parts = self._stored_bytes = self.sent = self.taken = 0
         self.history = SentParts()
 
@@ -112,8 +139,8 @@ class StepParts:
         """Return a buffer that takes over the history, and sends it again. No part may be added meanwhile."""
         again = StepParts(self.journal, self.name, self.position, self.attempt)
         again.sent = self.history.dropped
-        for _, part in self.history:
-            again.add(part)
+        for part in self.history:
+            again.add(part.json)
         again.history, self.history = self.history, SentParts()
         return again
 
@@ -130,13 +157,14 @@ class StepParts:
     def store(self, number: int, parts: int, size: int) -> int | None:
         """Count parts as stored from `number` on. Return the number up to which older parts must be deleted."""
         delete_through = None
-        self._stored.append((number, parts, size))
+        self._stored.append(_StoredRow(number, parts, size))
         self._stored_parts += parts
         self._stored_bytes += size
         while len(self._stored) > 1 and _is_too_much(self._stored_parts, self._stored_bytes):
-            delete_through, parts, size = self._stored.popleft()
-            self._stored_parts -= parts
-            self._stored_bytes -= size
+            oldest = self._stored.popleft()
+            delete_through = oldest.number
+            self._stored_parts -= oldest.parts
+            self._stored_bytes -= oldest.size_bytes
         return delete_through
 
     @property
@@ -146,7 +174,7 @@ class StepParts:
         return self._stored_bytes + (len(self._stored) + 1) * row_bytes
 
 
-class SentParts(deque[tuple[object, bytes]]):
+class SentParts(deque[_SentPart]):
     """The newest parts of a try with their drafts, to be sent again when one draft is withdrawn.
 
     Attributes:
@@ -160,18 +188,19 @@ class SentParts(deque[tuple[object, bytes]]):
         """Note a part. Fewer are kept until the try has a draft."""
         if draft is not None:
             self._most_bytes = limits.KEPT_STREAM_BYTES
-        self.append((draft, part))
+        self.append(_SentPart(draft, part))
         self._bytes += len(part) + _BYTES_PER_PART
         while self._bytes > self._most_bytes:
-            self._bytes -= len(self.popleft()[1]) + _BYTES_PER_PART
+            self._bytes -= len(self.popleft().json) + _BYTES_PER_PART
             self.dropped += 1
 
     def forget(self, draft: object) -> bool:
         """Remove the parts of a draft. Return whether it may have had any."""
-        before, others = len(self), [one for one in self if one[0] is not draft]
+        before = len(self)
+        others = [part for part in self if part.draft is not draft]
         self.clear()
         self.extend(others)
-        self._bytes = sum(len(part) + _BYTES_PER_PART for _, part in others)
+        self._bytes = sum(len(part.json) + _BYTES_PER_PART for part in others)
         return len(others) < before + self.dropped
 
 
@@ -260,7 +289,7 @@ class LiveParts:
     def begin(self, step: StepParts) -> None:
         """Mark a try that may not be the first in a kept stream: readers discard even if it sends nothing."""
         if step.attempt > 1 or step.run.epoch > 1:
-            self._keep(step, [(1, "[]")])
+            self._keep(step, [_RESET])
 
     def wait(self, step: StepParts) -> None:
         """Schedule a write of a running step's buffered parts."""
@@ -287,24 +316,24 @@ class LiveParts:
         before, parts = step.take(is_over=is_over)
         if before > taken:  # an unused number is a gap in the stream
             _allot(self._next_kept if step.is_kept else self._next, step.run, 1)
-        kept: list[tuple[int, str | None]] = []
+        kept: list[_SegmentContent] = []
         for some in _in_rows(parts) if step.is_kept else filter(None, [parts]):
             data = b"[%b]" % b",".join(some)
             batch, row = self._next_batch(), self._row(step, before, len(some), data.decode())
             batch.rows.append(row)
-            kept.append((len(some), row.data))
+            kept.append(_SegmentContent(len(some), row.data))
             before += len(some)
             delete_through = step.store(row.number, len(some), len(data))
             if delete_through is not None:
                 batch.deletions.append(Deletion(row.run, row.position, delete_through))
         if step.is_kept and (kept or is_over):
-            self._keep(step, [*kept, (1, None)] if is_over else kept)
+            self._keep(step, [*kept, _END] if is_over else kept)
         step.write_buffer.end_group()
 
-    def _keep(self, step: StepParts, counts_and_data: list[tuple[int, str | None]]) -> None:
+    def _keep(self, step: StepParts, contents: list[_SegmentContent]) -> None:
         """Store segments in order with the run's records, so that no step has an outcome without its parts."""
         run, segments = step.run, list[Segment]()
-        for count, data in counts_and_data:
+        for count, data in contents:
             first, chapter = _allot(self._next_kept, run, count), step.chapter
             segments.append(Segment(first, first + count - 1, 0, chapter, step.position, step.name, step.attempt, data))
         added = self._uncompacted.get(run, _COMPACT_AFTER_BYTES) + _BYTES_PER_WRITE
@@ -346,7 +375,7 @@ class LiveParts:
             return
         mark = StepParts(step.journal, step.name, step.position, NO_TRY)
         if step.is_kept:
-            self._keep(mark, [(1, "[]")])
+            self._keep(mark, [_RESET])
         else:
             self._next_batch().rows.append(self._row(mark, 0, 1, "[]"))  # deleted with the end marker that follows
         if is_replaced:

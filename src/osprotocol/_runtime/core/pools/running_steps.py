@@ -10,7 +10,7 @@ from concurrent.futures import Future
 from contextlib import contextmanager
 from contextvars import ContextVar
 from decimal import Decimal
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
 from osprotocol import _compat
@@ -100,8 +100,23 @@ class _StopSignal(threading.Event):
         return f"<threading.Event: {'set' if super().is_set() else 'unset'}>"  # a debugger is not the step
 
 
-_shared_signal: ContextVar[tuple[RunningStep, threading.Event] | None] = ContextVar("osprotocol_signal", default=None)
-"""The stop signal that a step had when the current call within it began."""
+class _SharedSignal(NamedTuple):
+    """The stop signal that a step had when a call within the step began."""
+
+    step: RunningStep
+    signal: threading.Event
+
+
+class _Spent(NamedTuple):
+    """Amounts that a step has spent."""
+
+    usd_parts: int  # in parts of a dollar; see `parts_of`
+    tokens: int
+
+
+_NOTHING_SPENT = _Spent(0, 0)
+_shared_signal: ContextVar[_SharedSignal | None] = ContextVar("osprotocol_signal", default=None)
+"""Set within `RunningStep.sharing_stop_signal`."""
 
 
 class RunningStep(CurrentStep):
@@ -156,7 +171,7 @@ class RunningStep(CurrentStep):
         self.awaited: dict[str, None] = {}
         self.returned_at: int | None = None
         self.timeout_error: Exception | None = None
-        self._spent = (0, 0)
+        self._spent = _NOTHING_SPENT
         self._is_over = self._is_reporting = False
 
     @property
@@ -184,8 +199,8 @@ class RunningStep(CurrentStep):
     @property
     def cancelled(self) -> threading.Event:
         shared = _shared_signal.get()
-        if shared is not None and shared[0] is self:
-            return shared[1]
+        if shared is not None and shared.step is self:
+            return shared.signal
         # `setdefault` is atomic, so the step's thread and the event loop get the same signal.
         return self._cancelled or vars(self).setdefault("_cancelled", _StopSignal())
 
@@ -202,7 +217,7 @@ class RunningStep(CurrentStep):
     @contextmanager
     def sharing_stop_signal(self) -> Iterator[None]:
         """Let the code in the block and its threads keep the present `cancelled`, even when the step gets a new one."""
-        token = _shared_signal.set((self, self.cancelled))
+        token = _shared_signal.set(_SharedSignal(self, self.cancelled))
         try:
             yield
         finally:
@@ -358,15 +373,15 @@ class RunningStep(CurrentStep):
         self.run.log("info", str(message), self.ref, fields)
 
     def spend(self, *, usd: float | Decimal = 0, tokens: int = 0) -> None:
-        self.add_spent((parts_of(usd, "spend.usd"), count_of(tokens, "spend.tokens")))
+        self.add_spent(parts_of(usd, "spend.usd"), count_of(tokens, "spend.tokens"))
 
-    def add_spent(self, more: tuple[int, int]) -> None:
+    def add_spent(self, usd_parts: int, tokens: int) -> None:
         """Add checked amounts: parts of a dollar, and tokens."""
         with _ending:
             if not self._is_over:
-                self._spent = self._spent[0] + more[0], self._spent[1] + more[1]
+                self._spent = _Spent(self._spent.usd_parts + usd_parts, self._spent.tokens + tokens)
                 return
-        self.run.owner.on_loop(self._record_late, more)
+        self.run.owner.on_loop(self._record_late, _Spent(usd_parts, tokens))
 
     def end(self, *, has_failed: bool = False) -> None:
         """End the try, and record what it spent before any record of its outcome. A failure discards its parts."""
@@ -375,7 +390,7 @@ class RunningStep(CurrentStep):
             (self._steps.parts.discard if has_failed else self._steps.parts.end)(self.parts)
         with _ending:
             self._is_over = True
-        if self._spent == (0, 0):
+        if self._spent == _NOTHING_SPENT:
             return
         if self.run.is_over:
             self._record_late(self._spent)
@@ -383,7 +398,7 @@ class RunningStep(CurrentStep):
             value = encode(amounts(*self._spent))
             self.journal.record(c.Entry(SPENT, self.position, self.name, None, None, value), is_seen=False)
 
-    def _record_late(self, spent: tuple[int, int]) -> None:
+    def _record_late(self, spent: _Spent) -> None:
         """Record spending as a note, which counts whichever worker owns the run now."""
         key, note = self.run.key, c.Note(SPENT, encode(amounts(*spent)), self.position, self.name)
         self.run.owner.writer.put_quietly(lambda transaction: transaction.apply(key, note))
@@ -438,6 +453,13 @@ class RunningStep(CurrentStep):
         if self.title is not None:
             facts["title"] = self.title
         return facts if self.progress is None else {**facts, "progress": self.progress._asdict()}
+
+
+class _Report(NamedTuple):
+    """The command that records the running steps of one run."""
+
+    run_key: int
+    command: c.Record
 
 
 class RunningSteps:
@@ -521,7 +543,7 @@ class RunningSteps:
             since.setdefault(step.run, step.started_at)
             if step.recorded_progress != step.progress and not step.run.is_over:
                 changed.setdefault(step.run, []).append(step)
-        commands: list[tuple[int, c.Record]] = []
+        commands: list[_Report] = []
         for run, steps in changed.items():
             pause_us = (now - since[run]) // _SHARE
             is_known = all(step.recorded_progress is not _UNRECORDED for step in steps)
@@ -529,7 +551,7 @@ class RunningSteps:
                 continue
             self._recorded_at[run] = now
             with self._errors.guard(f"cannot record the running steps of run {run.id}"):
-                commands.append((run.key, _report(steps[:_STEPS_PER_EVENT])))
+                commands.append(_Report(run.key, _report(steps[:_STEPS_PER_EVENT])))
         if commands:
             self._writer.put(FunctionOperation(lambda transaction: _record(transaction, commands)))
 
@@ -543,6 +565,6 @@ def _report(steps: list[RunningStep]) -> c.Record:
     return c.Record(steps[0].run.epoch, (entry,), steps[0].journal.write_buffer.retrying)
 
 
-def _record(transaction: Transaction, commands: list[tuple[int, c.Record]]) -> None:
+def _record(transaction: Transaction, commands: list[_Report]) -> None:
     for key, command in commands:
         transaction.try_apply(key, command)  # a run that this worker has lost must not fail the others

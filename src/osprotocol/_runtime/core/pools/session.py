@@ -176,13 +176,15 @@ class Session:
                 self.process.kill()
             self._on_loop(self._finish, event)
         elif kind == "record":
-            record = logging.makeLogRecord(unpack_fields(details[0]))
-            if details[1] is not None:
-                record.msg = unpack_fields(details[1])
+            packed_record, structured_message = details
+            record = logging.makeLogRecord(unpack_fields(packed_record))
+            if structured_message is not None:
+                record.msg = unpack_fields(structured_message)
             variables = contextvars.Context() if receiver is None else receiver.variables
             variables.run(logging.getLogger(record.name).handle, record)
         elif kind == "callback_url":
-            return _callback_url(receiver, **unpack_fields(details[0]))
+            [arguments] = details
+            return _callback_url(receiver, **unpack_fields(arguments))
         elif receiver is not None:
             _report(receiver.step, kind, details)
         return None
@@ -191,17 +193,18 @@ class Session:
 def _report(step: RunningStep, kind: str, details: list[Any]) -> None:
     match kind:
         case "log":
-            step.log(unpack_fields(details[0])["message"], **unpack_fields(details[1]))
+            message, fields = details
+            step.log(unpack_fields(message)["message"], **unpack_fields(fields))
         case "progress":
             step.report_progress(*details)
         case "checkpoint":
-            step.keep_checkpoint(details[0])
+            step.keep_checkpoint(*details)
         case "wait":
             step._note_wait(*details)
         case "spend":
-            step.add_spent((details[0], details[1]))
+            step.add_spent(*details)
         case _:
-            step.send_part(details[0])
+            step.send_part(*details)
 
 
 def _callback_url(receiver: _Receiver | None, name: str) -> tuple[str | None, object]:

@@ -22,7 +22,9 @@ from osprotocol._runtime.django_connections import step_threads
 P = ParamSpec("P")
 T = TypeVar("T")
 _Job: TypeAlias = tuple[asyncio.Future[Any], Callable[[], Any]]
+"""A future, and the function whose outcome it gets. Like `_Outcome` a plain tuple, as every sync step makes one."""
 _Outcome: TypeAlias = tuple[asyncio.Future[Any], Any, BaseException | None]
+"""A job's future, what the function returned, and what it raised."""
 
 _QUICK_S, _PATIENCE_S = 0.000_2, 0.001
 _REPORT_AFTER_S = 1.0
@@ -115,7 +117,8 @@ class StepThreads(Executor):
             with self._lock:
                 self._waking -= 1
                 if self._jobs:
-                    self._outcomes.append((self._jobs.pop()[0], None, error))
+                    future, _ = self._jobs.pop()
+                    self._outcomes.append((future, None, error))
             self._wake_loop()
 
     def _work(self, is_patient: bool) -> None:
