@@ -25,7 +25,7 @@ from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.positions import after, group_of
 from osprotocol._lifecycle.spending import is_limited
 from osprotocol._runtime.callback_variables import Variables, VariableSearch
-from osprotocol._runtime.calls.compare import Difference
+from osprotocol._runtime.calls.compare import AcceptAs, Difference
 from osprotocol._runtime.calls.describe import TOPIC, Arguments, Scope
 from osprotocol._runtime.compat.old_journals import counts_generated_values
 from osprotocol._runtime.compat.old_tool_calls import LoneVerdicts, has_old_try, has_only_verdicts_after
@@ -60,7 +60,7 @@ T = TypeVar("T")
 _GONE = "the run no longer runs here"
 _STEP_ORIGIN = "osprotocol.agents._hosted", "as_step.<locals>.run"
 """The module and name of the function of every adapter's step. Stored digests cover them, so they never change."""
-_SKIPPED_ANSWER = SKIPPED_ANSWER, None
+_SKIPPED_ANSWER = AcceptAs(SKIPPED_ANSWER, None)
 """The name and digest under which a person accepts a skipped answer."""
 
 # ---------------------------------------------------------------------- the run

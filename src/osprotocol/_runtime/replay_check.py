@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Hashable
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.positions import host_of
@@ -28,6 +28,20 @@ from osprotocol.workflow import Workflow
 
 _PASSES = 64
 """At most so many sets of patches are tried."""
+
+
+class Distance(NamedTuple):
+    """How badly code fits a journal. Distances are compared field by field, and the smaller fits better."""
+
+    has_differences: bool  # code and records differ
+    unclaimed: int  # how many records the code does not claim as they are
+
+
+class _Priority(NamedTuple):
+    """The rank of a set of patches that is yet to be tried. The smallest is tried first."""
+
+    distance: Distance  # of the pass that suggested the set
+    patches: int  # how many the set assumes
 
 
 class _DiscardingBuffer(WriteBuffer):
@@ -143,11 +157,11 @@ class ReplayTrial(ReplayCheck):
         return self
 
     @property
-    def distance(self) -> tuple[bool, int]:
-        """Whether code and records differ, and how many records the code does not claim as they are."""
+    def distance(self) -> Distance:
+        """How badly the code fits the journal."""
         left = self.cursor.remaining + len(self.matcher.replaced)
         differences = sum("interrupted" not in one.values for one in self.differences)  # a crash proves no patch
-        return differences > 0, left + differences + self.matcher.loose
+        return Distance(differences > 0, left + differences + self.matcher.loose)
 
 
 async def check_replay(worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> ReplayTrial:
@@ -155,7 +169,7 @@ async def check_replay(worker: Host, workflow: Workflow[..., Any], state: RunSta
     best = last = await ReplayTrial(worker, workflow, state, events).finish_with(frozenset())
     seen: set[Hashable] = set()
     tried: set[frozenset[str]] = set()
-    untried: dict[frozenset[str], tuple[tuple[bool, int], int]] = {}
+    untried: dict[frozenset[str], _Priority] = {}
     while any(best.distance) and len(tried) < _PASSES:
         # Only a patch that has changed something, and for no worse, is combined with others.
         outcome = last.distance, tuple((one.text, one.accept) for one in last.differences), *last.matcher.new_calls
@@ -163,7 +177,7 @@ async def check_replay(worker: Host, workflow: Workflow[..., Any], state: RunSta
         seen.add(outcome)
         for assumed in (last.assumed | {name} for name in reversed(last.cursor.declined) if is_promising):
             if assumed not in tried:
-                untried.setdefault(assumed, (last.distance, len(assumed)))
+                untried.setdefault(assumed, _Priority(last.distance, len(assumed)))
         if not untried:
             break
         tried.add(assumed := min(untried, key=untried.__getitem__))

@@ -39,6 +39,13 @@ class _Observation(NamedTuple):
     running: frozenset[str]
 
 
+class _DoubtfulChange(NamedTuple):
+    """A recorded change that an interrupted step may have made, and may repeat."""
+
+    holder: Any  # the container or object that changed
+    keys: Any  # of its changed items or attributes
+
+
 class SharedState:
     """The shared data of one object in one pass. Steps are identified by their positions.
 
@@ -75,7 +82,7 @@ class SharedState:
         self._private: dict[str, bytes] = {}
         self._has_overlap = False
         self._undo: dict[str, list[Callable[[], None]]] = {}
-        self._doubts: dict[str, list[tuple[Any, Any]]] = {}
+        self._doubts: dict[str, list[_DoubtfulChange]] = {}
         self._repeated: dict[str, Snapshot] = {}
         self.waiting: deque[Callable[[], None]] = deque()
         self.undelivered: dict[asyncio.Event, None] = {}
@@ -297,7 +304,8 @@ class SharedState:
         for step, undos in record.get("undo", {}).items():
             self._undo.setdefault(step, []).extend(action_of(undo, self._root) for undo in undos)
         for step, doubts in record.get("doubts", {}).items():
-            self._doubts.setdefault(step, []).extend((PatchReader(self._root).find(at), keys) for at, keys in doubts)
+            changes = (_DoubtfulChange(PatchReader(self._root).find(at), keys) for at, keys in doubts)
+            self._doubts.setdefault(step, []).extend(changes)
 
     def catch_up(self, until: Callable[[], None] | None = None) -> None:
         """Run the `waiting` actions: all of them, or up to and including `until`."""

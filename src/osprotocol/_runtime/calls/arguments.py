@@ -15,7 +15,7 @@ from inspect import Parameter
 from itertools import chain, compress, islice
 from math import isfinite
 from operator import not_
-from typing import Any
+from typing import Any, NamedTuple
 from zlib import crc32
 
 from pydantic_core import to_json
@@ -49,6 +49,13 @@ _NAME_CHARACTERS = 64
 _BY_KEYWORD = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
 
 
+class OldDigests(NamedTuple):
+    """The digests that the first two releases gave the arguments of a call."""
+
+    second_release: str  # 62416b8
+    first_release: str  # 376b92e
+
+
 class Arguments:
     """The arguments of a call, read once. The default `reader` is portable; see `Content`.
 
@@ -65,7 +72,7 @@ class Arguments:
     def __init__(self, args: tuple[Any, ...], kwargs: dict[str, Any], reader: WholeContent | None = None) -> None:
         self.args, self.kwargs = args, kwargs
         self.content: WholeContent | None = None
-        self._old: tuple[str, str] | None = None
+        self._old: OldDigests | None = None
         self._former: list[Arguments] | None = None
         self._released: Arguments | None = None
         self._plain: dict[Any, Any] | None = None
@@ -134,11 +141,14 @@ class Arguments:
         return all(known.get(name, value) == value for name, value in now.items() & old.items())
 
     @property
-    def old_digests(self) -> tuple[str, str]:
+    def old_digests(self) -> OldDigests:
         """The digests that the releases 62416b8 and 376b92e gave them."""
         if self._old is None:
             digest = partial(old_digests.arguments_digest, self.args, self.kwargs)
-            self._old = (self.digest, self.digest) if self.content is None else (digest(), digest(first=True))
+            if self.content is None:
+                self._old = OldDigests(self.digest, self.digest)
+            else:
+                self._old = OldDigests(digest(), digest(first=True))
         return self._old
 
     @property
@@ -200,7 +210,8 @@ def count_in(recorded: Fingerprint) -> int | None:
 
 def part_of(scalar: Any) -> str:
     """The digest that a number or a text has among the parts."""
-    return _digests({0: scalar})["0"][1]
+    _, value_digest = _digests({0: scalar})["0"]
+    return value_digest
 
 
 def is_argument_in(recorded: Fingerprint, slot: str, value: Any, data: Any) -> bool | None:

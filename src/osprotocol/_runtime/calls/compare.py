@@ -20,6 +20,8 @@ from osprotocol._runtime.calls.identity import MatchResult
 from osprotocol._runtime.calls.mismatch import (
     INPUT,
     NEW_ID,
+    AcceptAs,
+    AttentionRequest,
     Conflict,
     Difference,
     Match,
@@ -30,7 +32,7 @@ from osprotocol._runtime.calls.mismatch import (
     misfit,
     uncertain_call_request,
 )
-from osprotocol._runtime.calls.run_inputs import is_same_input
+from osprotocol._runtime.calls.run_inputs import StoredInput, is_same_input
 from osprotocol._runtime.calls.suspects import runs_of_other_code, suspects
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded, ReusableRecords
@@ -41,11 +43,14 @@ from osprotocol.errors import InvalidValueError
 __all__ = [
     "INPUT",
     "NEW_ID",
+    "AcceptAs",
+    "AttentionRequest",
     "Conflict",
     "Difference",
     "Match",
     "MatchResult",
     "Matcher",
+    "StoredInput",
     "accepted_edits",
     "advice_for",
     "after_crash",
@@ -326,7 +331,8 @@ class Matcher:
         if accepted is None or accepted.completed is None:
             what = f"the outcome that was accepted for {call.kind} {call.name!r}"
             raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))
-        return accepted if _call_of(accepted)[2] in call.spelled_digests() else self.match_provisionally(accepted)
+        is_same_call = accepted.fingerprint.arguments in call.spelled_digests()
+        return accepted if is_same_call else self.match_provisionally(accepted)
 
 
 def _key_of(recorded: Recorded, root: str) -> str:

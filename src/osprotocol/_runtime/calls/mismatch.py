@@ -45,6 +45,20 @@ class Conflict(NamedTuple):
     may_replace: bool
 
 
+class AcceptAs(NamedTuple):
+    """What the answer ``accept`` stores, so that a record matches from then on."""
+
+    name: str  # of the call that the code makes, or `CRASH`, `INPUT` or `RENAME`
+    digest: str | None
+
+
+class AttentionRequest(NamedTuple):
+    """What a person is asked about a call."""
+
+    prompt: str
+    payload: dict[str, Any]
+
+
 class Difference(NamedTuple):
     """Where the code and its journal disagree.
 
@@ -67,7 +81,7 @@ class Difference(NamedTuple):
     asked: str
     text: str
     values: dict[str, Any]
-    accept: tuple[str, str | None] | None = None
+    accept: AcceptAs | None = None
     may_replace: bool = False
     is_same_code: bool = False
     edit: Edit | None = None
@@ -85,7 +99,7 @@ class Difference(NamedTuple):
             )
         sentences = [self.text, "Nothing new was executed", advice, *advice_for((self,))]
         if self.accept is not None:
-            effect = _UNDO_EFFECT if self.is_undo else _EFFECTS.get(self.accept[0], _USUAL_EFFECT)
+            effect = _UNDO_EFFECT if self.is_undo else _EFFECTS.get(self.accept.name, _USUAL_EFFECT)
             sentences.append(f"You can also answer 'accept' {effect}")
         return ". ".join(sentences) + "."
 
@@ -94,7 +108,7 @@ class Difference(NamedTuple):
         """The payload of the attention request, including what the answer ``accept`` needs."""
         payload = {"reason": "mismatch", "key": self.key, "recorded": self.recorded, "asked": self.asked, **self.values}
         if self.accept is not None:
-            payload["accept"] = {"name": self.accept[0], "digest": self.accept[1]}
+            payload["accept"] = {"name": self.accept.name, "digest": self.accept.digest}
             if self.edit is not None:
                 payload["edit"] = self.edit.to_json()
             if self.is_undo:
@@ -131,7 +145,7 @@ def difference_of(
         values["result"] = hide(preview(recorded.completed.value)[0], mark_of(recorded.completed.value))
     accept, edit = None, None
     if _can_substitute(recorded, asked, load_large) and not is_still_called(recorded, asked, caller):
-        accept = asked.name, asked.digest
+        accept = AcceptAs(asked.name, asked.digest)
         edit = None if asked.kind == "request" else edit_of(recorded, asked)
     is_same_code = caller.has_written(recorded)
     found = Difference(position, in_journal, in_code, text, _shown(values), accept, may_replace, is_same_code, edit)
@@ -157,7 +171,7 @@ def after_crash(position: str, asked: str, caller: Caller) -> Difference:
         f"At position {position}, a worker with other code was lost while it may have been executing a step. "
         f"The code now has {asked} there"
     )
-    accept = CRASH, caller.workflow._source_version
+    accept = AcceptAs(CRASH, caller.workflow._source_version)
     return Difference(position, "a step that may have begun", asked, text, {"interrupted": True}, accept)
 
 
@@ -219,8 +233,8 @@ class Match(NamedTuple):
     doubt: str | None = None
 
 
-def uncertain_call_request(match: Match, position: str, name: str) -> tuple[str, dict[str, Any]]:
-    """Return the prompt and the payload of the request that asks a person whether a call was made before."""
+def uncertain_call_request(match: Match, position: str, name: str) -> AttentionRequest:
+    """Return the request that asks a person whether a call was made before."""
     recorded, outcome = match.recorded, match.recorded.completed
     why = "its function, its object or an argument that is not data cannot be compared"
     if match.match_result is MatchResult.CHANGED:
@@ -238,4 +252,4 @@ def uncertain_call_request(match: Match, position: str, name: str) -> tuple[str,
         result = hide(preview(outcome.value)[0], mark_of(outcome.value)) if outcome.type == "step.completed" else None
         if result is not None and len(encode(result)) <= SHOWN_CHARACTERS:
             payload["result"] = result
-    return prompt, payload
+    return AttentionRequest(prompt, payload)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._runtime.calls.arguments import arguments_digest
 from osprotocol._runtime.compat import first_release
@@ -16,6 +16,13 @@ from osprotocol._values.serialization.provenance import comparable
 from osprotocol._values.type_metadata import without_metadata
 from osprotocol.errors import InvalidValueError
 from osprotocol.workflow import Workflow
+
+
+class StoredInput(NamedTuple):
+    """The input of an existing run."""
+
+    json: str
+    digest: str  # the run's `input_digest`, which `Parameters.load` needs to read the JSON
 
 
 def child_digest(workflow: Workflow[..., Any], data: bytes, start_key: str | None = None) -> str:
@@ -36,10 +43,8 @@ def old_child_digest(data: bytes) -> str:
     return arguments_digest((without_metadata(data).decode(),), {})
 
 
-def is_same_input(
-    recorded: Recorded, stored: tuple[str, str] | None, workflow: Workflow[..., Any], data: bytes
-) -> bool:
-    """Return whether the `stored` input of a record's run, with its digest, is `data` under the current types."""
+def is_same_input(recorded: Recorded, stored: StoredInput | None, workflow: Workflow[..., Any], data: bytes) -> bool:
+    """Return whether the `stored` input of a record's run is `data` under the current types."""
     if isinstance(data, Reordered):
         old = data.former
         digests = child_digest(workflow, old), old_child_digest(old), first_release.child_digest(without_metadata(old))

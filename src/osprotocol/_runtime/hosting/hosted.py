@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import Any, cast
+from typing import Any, NamedTuple, cast
 from weakref import WeakSet
 
 from osprotocol._foundation.clock import monotonic_s
@@ -70,6 +70,13 @@ def recent_snapshots() -> dict[str, Snapshot]:
     return {} if hosted is None else hosted.snapshots
 
 
+class _StopCause(NamedTuple):
+    """Why a group has stopped the branch that waits for hosted code."""
+
+    has_lost_race: bool
+    chapter_end: ChapterEnded | None
+
+
 class Hosted:
     """The code of one `ctx.host`, and the operations that it has called.
 
@@ -103,7 +110,7 @@ class Hosted:
         self._awaits_replay = self._has_seen_cancel = False
         self._is_behind = True  # its tasks have yet to begin, or to react to an outcome
         self._chapter_end: ChapterEnded | None = None
-        self._stop: tuple[bool, ChapterEnded | None] | None = None  # by a race? by the end of a chapter?
+        self._stop: _StopCause | None = None
         self._rejections = 0
         self._outer = hosting.get()
         self._exposed: set[asyncio.Future[None]] = set()
@@ -222,7 +229,7 @@ class Hosted:
         """Cancel the code, because a group has stopped its branch."""
         branch = self._branch
         if branch.may_clean_up:
-            self._stop = branch.has_lost, branch.ended_chapter
+            self._stop = _StopCause(branch.has_lost, branch.ended_chapter)
             self.attempt.cancellation.begin_cleanup(branch)
             self._cancel("its branch was stopped")
         elif self._wait is not None:
@@ -397,7 +404,8 @@ class Hosted:
             attempt.scheduler.cancel_branch(branch)
         elif self._chapter_end is not None or self._stop is not None:
             # Running steps finish first. At the end of a chapter, open requests carry over to the next one.
-            group.inherit_cause(*(self._stop or (False, self._chapter_end)))
+            cause = self._stop or _StopCause(has_lost_race=False, chapter_end=self._chapter_end)
+            group.inherit_cause(cause.has_lost_race, cause.chapter_end)
             stop(attempt, group)
         elif branch.step is not None and not branch.is_stopped:
             branch.withdraw_step()

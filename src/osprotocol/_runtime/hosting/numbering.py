@@ -135,7 +135,8 @@ class Numbering:
         if not history.has_operations:
             return None
         identity, subject = self._arguments(name, arguments), subject_of(content)
-        for call in dict.fromkeys(f"{name} {digest}" for digest in (identity.digest, identity.old_digests[0])):
+        digests = identity.digest, identity.old_digests.second_release
+        for call in dict.fromkeys(f"{name} {digest}" for digest in digests):
             label = self._identical_calls_of(call).peek(caller, caller.count_by_call.get(call, 0) + 1, subject)
             if self.stored.knows_branch(prefix := self._numbered(call, label)):
                 return prefix
@@ -179,8 +180,9 @@ class Numbering:
         if identity.has_legacy_digest and name not in _TRACELESS and not self.stored.knows_branch(prefix):
             self._attempt.write_buffer.require_format(STABLE_REPLAY)
         is_settled = not history.has_operations or self.stored.knows_branch(prefix)
-        if not is_settled and identity.old_digests[0] != identity.digest:  # 62416b8 may have assigned it another number
-            call = f"{name} {identity.old_digests[0]}"
+        # 62416b8 may have assigned it another number.
+        if not is_settled and identity.old_digests.second_release != identity.digest:
+            call = f"{name} {identity.old_digests.second_release}"
             old = self._numbered(call, self._claim(call, Subject())[0])
             return (old, None) if self.stored.knows_branch(old) else (prefix, identical_call)
         return prefix, identical_call

@@ -24,19 +24,26 @@ current_topic: ContextVar[Topic] = ContextVar("osprotocol_topic", default=_NO_TO
 """The topic of the agent that runs here."""
 
 
+class _Seen(NamedTuple):
+    """A shared object with its first digest."""
+
+    shared: Any  # held, so that its id is not reused
+    digest: str | Topic
+
+
 class FirstSeen:
     """What shared objects held when an agent first received them in this pass."""
 
     def __init__(self) -> None:
-        self._by_id: dict[int, tuple[Any, str | Topic]] = {}  # holds the object, so that its id is not reused
+        self._by_id: dict[int, _Seen] = {}
 
     def digest_of(self, shared: Any) -> str | Topic:
         """Return the first digest of an object. It must become an item of a content, and not lie any deeper."""
         if id(shared) not in self._by_id:
             portable, released = _subjects(attributes_of(shared) if kind_of(shared) == "object" else shared)
             topic = Topic(portable.timeless, released.timeless)
-            self._by_id[id(shared)] = shared, topic.portable if portable == released else topic
-        return self._by_id[id(shared)][1]
+            self._by_id[id(shared)] = _Seen(shared, topic.portable if portable == released else topic)
+        return self._by_id[id(shared)].digest
 
 
 def subject_and_topic(content: Any) -> tuple[Subject, Topic]:

@@ -416,10 +416,12 @@ class EmbeddedContext(Context):
         return state.root_of_chapter or state.seed
 
     def uuid(self) -> UUID:
-        return derived_uuid(self._seed, self._generate(called("ctx.uuid"), "uuid")[1])
+        _, key = self._generate(called("ctx.uuid"), "uuid")
+        return derived_uuid(self._seed, key)
 
     def random(self) -> float:
-        return derived_fraction(self._seed, self._generate(called("ctx.random"), "random")[1])
+        _, key = self._generate(called("ctx.random"), "random")
+        return derived_fraction(self._seed, key)
 
 
 def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[], str], key: str | None = None) -> str:

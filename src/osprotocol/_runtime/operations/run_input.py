@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any, Final
 
 from osprotocol._definition.parameters import Arguments, Parameters
-from osprotocol._runtime.calls.compare import INPUT, Difference
+from osprotocol._runtime.calls.compare import INPUT, AcceptAs, Difference
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.operations.matching.changed_types import check_type
 from osprotocol._runtime.operations.matching.recorded_calls import load
@@ -71,7 +71,7 @@ def _check_unknown_fields(attempt: Attempt, fields: dict[str, Any]) -> None:
         problems = [{"path": path, "message": "is not a field of its type"} for path in fields]
         recorded, asked = f"an input with {names}", "an input without them"
         attempt.stop_for_mismatch(
-            Difference(INPUT, recorded, asked, text, {"problems": problems}, (INPUT, None), not must_ask)
+            Difference(INPUT, recorded, asked, text, {"problems": problems}, AcceptAs(INPUT, None), not must_ask)
         )
         raise Unwind
     if would_lose:

@@ -49,6 +49,13 @@ class EventCounts:
         return wakes + sum(self[type] for type in (PATCH, ACCEPTED, *_OF_CHILDREN))
 
 
+class EndedPause(NamedTuple):
+    """A pause of a run that has ended. Both instants are in microseconds."""
+
+    began_at: int
+    ended_at: int
+
+
 class TimerShifts(NamedTuple):
     """What has moved the ends of a run's timers.
 
@@ -58,7 +65,7 @@ class TimerShifts(NamedTuple):
         skipped: the last event with which somebody ended the retry delays that had begun.
     """
 
-    pauses: tuple[tuple[int, int], ...] = ()
+    pauses: tuple[EndedPause, ...] = ()
     paused_at: int | None = None
     skipped: Event | None = None
 
@@ -70,7 +77,7 @@ class TimerShifts(NamedTuple):
             return self._replace(paused_at=event.at)
         if self.paused_at is None:
             return self
-        return self._replace(pauses=(*self.pauses, (self.paused_at, event.at)))
+        return self._replace(pauses=(*self.pauses, EndedPause(self.paused_at, event.at)))
 
 
 class DeliveredCancel(NamedTuple):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.attempt import Attempt
@@ -21,7 +22,14 @@ _INLINE_RUNS = 200
 """More runs than this are read off the event loop."""
 
 
-class _Lookups(list[tuple[str, Callable[[str | None], None]]]):
+class _Lookup(NamedTuple):
+    """A branch's request for the outcome of a run."""
+
+    run_id: str
+    then: Callable[[str | None], None]  # gets the JSON of the outcome, or None if the run has not ended
+
+
+class _Lookups(list[_Lookup]):
     """The lookups of an attempt's branches, collected until all are suspended. The agenda waits for the results."""
 
 
@@ -31,7 +39,7 @@ def request_outcome(attempt: Attempt, run_id: str, then: Callable[[str | None], 
     if not pending:
         done = attempt.scheduler.expect(attempt.pump, is_busy=True, for_outcome=True)
         attempt.worker.loop.call_soon(_send, attempt, done)
-    pending.append((run_id, then))
+    pending.append(_Lookup(run_id, then))
 
 
 def _send(attempt: Attempt, done: Callable[[], None]) -> None:
@@ -41,7 +49,7 @@ def _send(attempt: Attempt, done: Callable[[], None]) -> None:
     batch = _Lookups(attempt.local(_Lookups))
     attempt.local(_Lookups).clear()
     if not attempt.claim.is_over:
-        query = partial(read_outcomes, [run_id for run_id, _ in batch])
+        query = partial(read_outcomes, [lookup.run_id for lookup in batch])
         look_up(attempt, query, partial(_deliver, attempt, batch), is_long=len(batch) > _INLINE_RUNS)
     done()
 

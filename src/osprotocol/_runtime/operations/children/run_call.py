@@ -6,7 +6,7 @@ from typing import Any
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
-from osprotocol._runtime.calls.compare import is_same_input
+from osprotocol._runtime.calls.compare import StoredInput, is_same_input
 from osprotocol._runtime.calls.describe import (
     Arguments,
     OperationCall,
@@ -66,14 +66,14 @@ class RunCall(OperationCall):
         if not self.workflow._is_task:
             return None
         stored = _stored_input(self.attempt, recorded)
-        return changed_inputs(self.workflow, self.data, recorded, None if stored is None else stored[0])
+        return changed_inputs(self.workflow, self.data, recorded, None if stored is None else stored.json)
 
     def by_name(self) -> dict[str, Any]:
         return dict(decode(self.data))
 
     def differs_by_defaults(self, recorded: Recorded) -> bool:
         stored = _stored_input(self.attempt, recorded)
-        return differs_by_defaults(self.workflow, self.data, recorded, None if stored is None else stored[0])
+        return differs_by_defaults(self.workflow, self.data, recorded, None if stored is None else stored.json)
 
     def has_unstable_digest(self) -> bool:
         return type(self.data) is Reordered or Arguments(*self.workflow.parameters.load(self.data)).has_legacy_digest
@@ -101,16 +101,18 @@ def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any]
     stored = _stored_input(attempt, recorded)
     if is_same_input(recorded, stored, workflow, data):
         return True
-    bare = (without_spelling(stored[0]).decode(), stored[1]) if stored and workflow._is_task else None
-    return bare is not None and is_same_input(recorded, bare, workflow, without_spelling(data))
+    if stored is None or not workflow._is_task:
+        return False
+    bare = stored._replace(json=without_spelling(stored.json).decode())
+    return is_same_input(recorded, bare, workflow, without_spelling(data))
 
 
-def _stored_input(attempt: Attempt, recorded: Recorded) -> tuple[str, str] | None:
+def _stored_input(attempt: Attempt, recorded: Recorded) -> StoredInput | None:
     return None if recorded.run_id is None else attempt.journal.read(_input_of, attempt.worker.store, recorded.run_id)
 
 
-def _input_of(store: Store, run_id: str) -> tuple[str, str] | None:
-    """Return the JSON of a run's input and its digest, or None if the run was deleted."""
+def _input_of(store: Store, run_id: str) -> StoredInput | None:
+    """Return a run's input, or None if the run was deleted."""
     state = store.loop_reader.find(run_id)
     data = None if state is None else read_input(store.loop_reader.rows, state.key)
-    return None if state is None or data is None else (data.decode(), state.input_digest)
+    return None if state is None or data is None else StoredInput(data.decode(), state.input_digest)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from osprotocol._runtime.calls.compare import Difference
+from osprotocol._runtime.calls.compare import AcceptAs, Difference
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.events import RENAME
@@ -60,5 +60,5 @@ def _difference(key: str, what: str, rename: Rename, effect: str = "take its def
     remedy = f"If you renamed a field of {rename.owner}, declare it as {lines}"
     recorded, asked = f"a {rename.owner} with {old}", f"a {rename.owner} with {new}"
     problems = [{"path": f"{rename.path}.{name}", "message": "is not a field of its type"} for name in rename.lost]
-    accept = RENAME, digest(f"{recorded} {asked}".encode())
+    accept = AcceptAs(RENAME, digest(f"{recorded} {asked}".encode()))
     return Difference(key, recorded, asked, text, {"problems": problems}, accept, remedy=remedy)

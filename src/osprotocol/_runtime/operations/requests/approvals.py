@@ -76,7 +76,7 @@ class _ApprovalCall(RequestCall):
         super().__init__(attempt, position, (message, payload), rules, config)
 
     def as_in_0_1(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
-        return (self.text[0], self.shown and without_metadata(self.shown), *rules[:5])
+        return (self.prompt, self.shown and without_metadata(self.shown), *rules[:5])
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         parts = super().differing(recorded)
@@ -95,7 +95,7 @@ class _ApprovalCall(RequestCall):
         return {"edit": decided.value} if self.editable is None and is_lost else None
 
     def command(self, key: int) -> c.OpenRequest:
-        attempt, message = self.attempt, self.text[0]
+        attempt, message = self.attempt, self.prompt
         return approval_request(
             key, attempt.claim.epoch, self.position, message, self.config, self.shown, editable=self.editable
         )
@@ -200,5 +200,5 @@ def _approval_in(outcome: str, call: _ApprovalCall) -> Approval:
     approval = Approval.model_validate_json(outcome)
     if call.editable is None or not approval.approved:
         return approval
-    value = load(call.attempt, call.position, f"value of approval {call.text[0]!r}", call.value, outcome)
+    value = load(call.attempt, call.position, f"value of approval {call.prompt!r}", call.value, outcome)
     return approval.model_copy(update={"value": value})

@@ -39,7 +39,8 @@ class RequestCall(OperationCall):
     """A call that opens a request. It is compared with the request that is open or was answered at its position.
 
     Attributes:
-        text: what people read. An answer is valid only for this text.
+        text: what people read: the `prompt`, then an approval's payload or a message's key. An answer is valid only
+            for this text. A plain tuple, because it is digested as the call's arguments.
         rules: who decides, until when, in which form. A decision made under other rules stands.
         config: who decides; None if no person does.
         is_from_first_release: that release opened the request, as `differing` has found.
@@ -66,8 +67,14 @@ class RequestCall(OperationCall):
         self.is_from_first_release = False
 
     @property
+    def prompt(self) -> str:
+        """The prompt or message that people read, or the name of the awaited message."""
+        prompt: str = self.text[0]
+        return prompt
+
+    @property
     def description(self) -> str:
-        return describe(self.kind, self.name, self.text[0])
+        return describe(self.kind, self.name, self.prompt)
 
     def stored_digest(self) -> str:
         """Return the digest for the journal: of the text, of its parts, and of the rules."""

@@ -81,7 +81,7 @@ class _InputCall(RequestCall):
         return None if decode(outcome)["expired"] else self.codec.load(value_in(outcome, "value"))
 
     def command(self, key: int) -> c.OpenRequest:
-        request = input_request(key, self.attempt.claim.epoch, self.position, self.text[0], self.codec, self.timeout_ms)
+        request = input_request(key, self.attempt.claim.epoch, self.position, self.prompt, self.codec, self.timeout_ms)
         return request if self.config is None else request._replace(**eligibility_fields(self.config))
 
     def outcome_of(self, request: RequestState) -> str | None:
@@ -152,7 +152,8 @@ class _MessageCall(_InputCall):
         """Also match the source's key in a fork: a message without a key is addressed by the run's id."""
         parts, state = super().differing(recorded), self.attempt.claim.state
         if parts is not None and parts.keys() == {"payload"} and recorded.completed is not None:
-            return None if self.text[1] == state.root_of_keys != state.seed else parts
+            _, message_key = self.text
+            return None if message_key == state.root_of_keys != state.seed else parts
         return parts
 
     def can_reuse(self, offered: Recorded) -> bool:
@@ -160,7 +161,7 @@ class _MessageCall(_InputCall):
         return super().can_reuse(offered) if offered.failure else self.differing(offered) is None
 
     def command(self, key: int) -> c.OpenRequest:
-        name, topic = self.text[0], topic_of(*self.text)
+        name, topic = self.prompt, topic_of(*self.text)
         return message_request(key, self.attempt.claim.epoch, self.position, name, topic, self.codec, self.timeout_ms)
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
@@ -241,7 +242,7 @@ async def ask_call(attempt: Attempt, branch: Branch, name: str, type: Any, timeo
 
 
 async def _ask_value(branch: Branch, call: _InputCall) -> Any:
-    attempt, prompt = call.attempt, call.text[0]
+    attempt, prompt = call.attempt, call.prompt
     value = await ask(branch, call)
     outcome = decode(value)
     if outcome["expired"]:

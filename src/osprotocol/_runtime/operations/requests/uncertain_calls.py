@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, TypeAlias
+from typing import Any
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
-from osprotocol._runtime.calls.compare import NEW_ID, Match, suspects, uncertain_call_request
+from osprotocol._runtime.calls.compare import NEW_ID, AttentionRequest, Match, suspects, uncertain_call_request
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
@@ -17,8 +17,6 @@ from osprotocol._runtime.replay.undone_calls import UndoneCalls
 from osprotocol._runtime.stored.markers import RepeatedCall
 from osprotocol._values.serialization.codec import Codec
 
-Request: TypeAlias = tuple[str, dict[str, Any]]
-"""The prompt and the payload of an attention request."""
 _ROUNDS = 25
 """A branch or a task gets from one reused outcome to the next within so many iterations of the event loop."""
 
@@ -69,7 +67,7 @@ class _UndoneCallsByName(dict[tuple[str, str, bool], UndoneCalls]):
     """Those that this pass has looked up."""
 
 
-async def request_after_rollback(attempt: Attempt, branch: Branch, call: OperationCall) -> Request | None:
+async def request_after_rollback(attempt: Attempt, branch: Branch, call: OperationCall) -> AttentionRequest | None:
     """Return what to ask if a call may repeat an at-most-once step of a saga that has rolled back."""
     markers, position = attempt.history.markers, branch.position
     is_at_most_once = call.step is not None and call.step.options.at_most_once
@@ -92,7 +90,8 @@ async def request_after_rollback(attempt: Attempt, branch: Branch, call: Operati
         "Check whether its effect was undone. "
         """Answer 'retry' to execute it, or {"action": "skip", "value": ...} to give its result instead."""
     )
-    return prompt, {"reason": "uncertain", "step": call.name, "key": position, "earlier": found.earlier}
+    payload = {"reason": "uncertain", "step": call.name, "key": position, "earlier": found.earlier}
+    return AttentionRequest(prompt, payload)
 
 
 async def ask_before_start(

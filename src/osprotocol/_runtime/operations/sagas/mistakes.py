@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable
 from types import CellType, CodeType, FunctionType
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._introspection.bytecode import first_name_in
 from osprotocol._introspection.closures import cells_of
@@ -44,11 +44,19 @@ def _wraps_step(fn: Callable[..., Any]) -> bool:
     return has_context and first_name_in(fn.__code__) == "step"
 
 
+class _Capture(NamedTuple):
+    """A variable in the closure of an undo, when that undo was registered."""
+
+    block: str  # the position of the outermost block of the saga
+    cell: CellType
+    value: object
+
+
 class Closures:
     """Notices undos that share a loop's variable. All of them would see its last value."""
 
     def __init__(self) -> None:
-        self._last: dict[tuple[CodeType, str], tuple[str, CellType, object]] = {}
+        self._last: dict[tuple[CodeType, str], _Capture] = {}
 
     def warning_for(self, fn: Callable[..., Any], block: Block) -> str | None:
         """Note an undo. Warn if the same code has registered one before that now sees another value."""
@@ -57,10 +65,10 @@ class Closures:
         while block.outer is not None:
             block = block.outer
         for name, cell in cells_of(fn):
-            current = block.position, cell, cell.cell_contents
-            its_block, its_cell, its_value = self._last.get((fn.__code__, name), current)
+            current = _Capture(block.position, cell, cell.cell_contents)
+            earlier = self._last.get((fn.__code__, name), current)
             self._last[fn.__code__, name] = current
-            is_shared = its_block == block.position and its_cell is cell
-            if is_shared and its_value is not cell.cell_contents:
+            is_shared = earlier.block == block.position and earlier.cell is cell
+            if is_shared and earlier.value is not cell.cell_contents:
                 return f"several undos share the variable {name!r}, and will all see its last value; {_PASS_ARGUMENTS}"
         return None

@@ -94,7 +94,9 @@ def _describe(
         return StepCall(attempt, branch, definition, Arguments(args, kwargs))
     inner, all_args, all_kwargs = unpacked(fn, args, kwargs)
     call = StepCall(attempt, branch, step_definition(inner), Arguments(all_args, all_kwargs))
-    old = first_release.partial_step(attempt.history, call.position, fn, lambda: Arguments(args, kwargs).old_digests[1])
+    old = first_release.partial_step(
+        attempt.history, call.position, fn, lambda: Arguments(args, kwargs).old_digests.first_release
+    )
     if old is not None:
         call.describe_as(old, Arguments(args, kwargs))
     return call

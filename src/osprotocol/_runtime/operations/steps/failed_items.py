@@ -32,8 +32,9 @@ def item_of_step(call: StepCall) -> list[str]:
 
 def item_of_child(branch: Branch, workflow: Workflow[..., Any], arguments: CallArguments) -> list[str]:
     """Return the text that names the item of a child run, in a list that is empty outside of a fan-out."""
-    function, args = _function_call(workflow, arguments[0])
-    return _item_of(branch, function, (args, arguments[1]))
+    given, kwargs = arguments
+    function, args = _function_call(workflow, given)
+    return _item_of(branch, function, (args, kwargs))
 
 
 def _function_call(workflow: Workflow[..., Any], args: tuple[Any, ...]) -> tuple[Callable[..., Any], tuple[Any, ...]]:

@@ -35,8 +35,9 @@ def key_for(call: StepCall, limit: Limit) -> str | None:
 
 def _arguments_for(key_of: Callable[..., Any], function: Callable[..., Any], given: CallArguments) -> CallArguments:
     """Return the arguments by position and with their defaults, unless the key function takes them only otherwise."""
+    args, kwargs = given
     try:
-        bound = inspect.signature(function).bind(*given[0], **given[1])
+        bound = inspect.signature(function).bind(*args, **kwargs)
         signature = inspect.signature(key_of)
     except (TypeError, ValueError):
         return given  # one of them has no signature, or the call will fail by itself
@@ -47,8 +48,9 @@ def _arguments_for(key_of: Callable[..., Any], function: Callable[..., Any], giv
 
 
 def _accepts(signature: inspect.Signature, arguments: CallArguments) -> bool:
+    args, kwargs = arguments
     try:
-        signature.bind(*arguments[0], **arguments[1])
+        signature.bind(*args, **kwargs)
     except TypeError:
         return False
     return True

@@ -8,13 +8,12 @@ from osprotocol._introspection.cleanup import is_before_handler
 from osprotocol._introspection.stacks import application_frames
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.calls.compare import Match, MatchResult, uncertain_call_request
+from osprotocol._runtime.calls.compare import AttentionRequest, Match, MatchResult, uncertain_call_request
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.pools.parts import StepParts
 from osprotocol._runtime.operations.matching.recorded_calls import record_reused
 from osprotocol._runtime.operations.requests.outcome_requests import AcceptedRecord, Choice, GivenResult, OutcomeRequest
 from osprotocol._runtime.operations.requests.uncertain_calls import (
-    Request,
     find_uncertain_match,
     request_after_rollback,
 )
@@ -138,7 +137,7 @@ async def _ask_if_undone(call: StepCall) -> EarlierWork:
     return _NO_WORK if request is None else EarlierWork(await _ask_if_same_call(call, request))
 
 
-async def _ask_if_same_call(call: StepCall, request: Request) -> Event | c.Entry | None:
+async def _ask_if_same_call(call: StepCall, request: AttentionRequest) -> Event | c.Entry | None:
     """Ask about a step that may repeat a call of an earlier attempt."""
     await call.attempt.pass_boundary(call.branch, durable=False)
     call.attempt.journal.record(start_entry(call))

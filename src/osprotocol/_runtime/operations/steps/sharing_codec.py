@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.core.attempt import Attempt
@@ -26,6 +26,14 @@ class _States(dict[int, SharedState]):
     """By their ids, the objects that steps of this pass share with its code."""
 
 
+class _ReplayedChanges(NamedTuple):
+    """The recorded changes of a step to one object, which wait for their turn."""
+
+    state: SharedState
+    action: Callable[[], None]  # applies the changes; it is in `state.waiting` until then
+    settles: bool  # hosted code must first run the hooks that follow earlier steps
+
+
 class SharingCodec(StepCodec[Any]):
     """The codec of one call. The step's function runs inside `watched`, and the call itself inside `around`.
 
@@ -42,7 +50,7 @@ class SharingCodec(StepCodec[Any]):
         self._states: dict[str, SharedState] = {}
         self._position: str | None = None
         self._changes_by_name: dict[str, Any] = {}
-        self._replayed: list[tuple[SharedState, Callable[[], None], bool]] = []
+        self._replayed: list[_ReplayedChanges] = []
         self._delivered = asyncio.Event()
 
     async def watched(self, body: Callable[[], Awaitable[Any]]) -> Any:
@@ -146,7 +154,7 @@ class SharingCodec(StepCodec[Any]):
                 raise LookupError(f"the step changed {name}, which it no longer gets")
             state = self._states[name]
             state.waiting.append(action := partial(self._apply, state, record["step"], changes))
-            self._replayed.append((state, action, "settles" in changes))
+            self._replayed.append(_ReplayedChanges(state, action, settles="settles" in changes))
 
     def _apply(self, state: SharedState, position: str, changes: dict[str, Any]) -> None:
         try:
