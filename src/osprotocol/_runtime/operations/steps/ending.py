@@ -3,7 +3,7 @@
 A try is *cut off* if something interrupted its function, so that nobody knows how much of the work is done. The hard
 case is a function that returns after it was told to stop: its result may cover only half of the work.
 
-`steps/step_try.py` observes, this module decides, and `steps/step_try.py` and `steps/execute.py` act on the decision::
+`step_try.py` observes, this module decides, and `step_try.py` and `execute.py` act on the decision::
 
     the function returns ─────► ending_of ─► FINISHED
                                           └► DISCARDED ─► the try raises `StoppedEarly` ─┐

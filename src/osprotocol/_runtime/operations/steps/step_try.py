@@ -235,7 +235,7 @@ class Try:
         """Return the function's result as it is stored, and as the workflow gets it.
 
         Raises:
-            StoppedEarly: the result is discarded. A cancel that the function has caught stays pending, for `execute.py`.
+            StoppedEarly: the result is discarded. A cancel that the function caught stays pending, for `execute.py`.
         """
         attempt, branch, definition = self._call.attempt, self._call.branch, self._call.definition
         # `TryObservation.is_unwanted`, without the cost of an observation for every step.
