@@ -18,8 +18,9 @@ from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.messenger import Messenger
 from osprotocol._engine.pausing import set_paused
 from osprotocol._engine.pruning import Prune
-from osprotocol._engine.runs import creations, interrupts, overflow, retention, retry_fork, schedules, step_queues
-from osprotocol._engine.runs.request_files import read_file, writes_files
+from osprotocol._engine.run_commands import commit_command
+from osprotocol._engine.runs import creations, overflow, retention, retry_fork, schedules, step_queues
+from osprotocol._engine.runs.request_files import read_file
 from osprotocol._engine.runs.spans import RunSpans
 from osprotocol._engine.runs.start import accept, accept_many, accept_within
 from osprotocol._engine.views import events as listing
@@ -52,7 +53,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.votes import check_person
-from osprotocol._store import messages, successors
+from osprotocol._store import messages
 from osprotocol._store.database import Database
 from osprotocol._store.interface import CommitBatch, Reader
 from osprotocol._store.published import read_state
@@ -62,7 +63,6 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.provider import API
-from osprotocol._values.large import is_large
 from osprotocol.engine import (
     Acting,
     EventHead,
@@ -79,10 +79,8 @@ from osprotocol.engine import (
 from osprotocol.errors import (
     EngineClosedError,
     InvalidOptionError,
-    InvalidTransitionError,
     LimitExceededError,
     OSProtocolError,
-    RequestNotFoundError,
     RunNotFoundError,
     StoreError,
 )
@@ -104,7 +102,6 @@ T = TypeVar("T")
 _EVENTS_AT_ONCE = 500
 _CACHED_KEYS = 1_000
 _STARTS_AT_ONCE = 250
-_SYNCED_COMMANDS = (c.Vote, c.Respond, c.Delegate, c.Cancel, c.OpenRequest, c.Pause, c.Resume, c.RetryNow)
 
 
 class EmbeddedEngine:
@@ -391,43 +388,7 @@ class EmbeddedEngine:
 
     async def execute(self, run_id: str, command: c.Command) -> Update:
         key = await self._key_of(run_id)
-        request_id, who = getattr(command, "request_id", None), acting.get()
-        rejections: list[Exception] = []
-        has_successor = False
-        if (isinstance(command, c.Respond) and is_large(command.answer)) or writes_files(command):
-            self.writer.expect_large()
-
-        def do(transaction: Transaction) -> tuple[RunState, Any]:
-            nonlocal has_successor
-            keyed_command = command
-            rejections.clear()
-            if isinstance(command, c.OpenRequest):
-                keyed_command = command._replace(key=transaction.next_request_key())
-            run = transaction.state(key)
-            has_successor = run.successor is not None
-            if not run.id.startswith(run_id):
-                raise RunNotFoundError(run_id)  # it was deleted, and its key was reused
-            interrupts.check_no_approval_below(transaction, run, command)
-            try:
-                decision = transaction.apply(key, keyed_command, request_id, who)
-            except (RequestNotFoundError, InvalidTransitionError):
-                if isinstance(command, c.Vote | c.Respond | c.Delegate) and request_id is None:
-                    interrupts.raise_if_decided(transaction, key, command)
-                raise
-            if decision.error is not None:
-                rejections.append(decision.error)
-            interrupts.log_answer(transaction, command, decision)
-            return decision.state, decision.reply
-
-        is_synced = isinstance(command, _SYNCED_COMMANDS)
-        try:
-            state, reply = await self.writer.execute(do, force_sync=is_synced, is_pure=True)
-        except successors.REJECTIONS as error:
-            if has_successor:
-                await successors.name_successor(self.readers, error)
-            raise
-        if rejections:
-            raise rejections[0]
+        state, reply = await commit_command(self.writer, self.readers, key, run_id, command)
         if isinstance(reply, RequestState):
             reply = wire_request(reply, state.id, state.workflow)
         return StoredUpdate(self.store.loop_reader, state, reply=True if reply is None else reply)

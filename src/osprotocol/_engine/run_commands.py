@@ -1,0 +1,80 @@
+"""Commits a client's command for one run, such as a vote, a pause or a cancel.
+
+`decide` says what the command does. This module adds what needs the store: the check that the run still exists, and
+errors that name a request which was already decided, or the run that has replaced this one. `bulk.py` does the same
+for many runs at once.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from osprotocol._engine.runs import interrupts
+from osprotocol._engine.runs.request_files import writes_files
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.state import RunState
+from osprotocol._store import successors
+from osprotocol._store.reader_pool import ReaderPool
+from osprotocol._store.transaction import Transaction
+from osprotocol._store.writer import Writer
+from osprotocol._values.large import is_large
+from osprotocol.engine import acting
+from osprotocol.errors import InvalidTransitionError, RequestNotFoundError, RunNotFoundError
+
+_SYNCED_COMMANDS = (c.Vote, c.Respond, c.Delegate, c.Cancel, c.OpenRequest, c.Pause, c.Resume, c.RetryNow)
+"""The actions of people. Their commits are synced to disk, whatever the store's durability setting."""
+
+
+async def commit_command(
+    writer: Writer, readers: ReaderPool, key: int, run_id: str, command: c.Command
+) -> tuple[RunState, Any]:
+    """Apply a command to a run, and return the run's new state and the reply of `decide`.
+
+    A command may change the run and still be rejected: a late vote expires its request. Such an error is raised after
+    the change has been committed.
+
+    Args:
+        writer: commits the change.
+        readers: look up the run's successor for an error message.
+        key: the run's key in the store.
+        run_id: the id that the caller gave, which may be shortened. It guards against an outdated `key`.
+        command: what to do.
+    """
+    request_id, actor = getattr(command, "request_id", None), acting.get()
+    rejections: list[Exception] = []
+    has_successor = False
+    if (isinstance(command, c.Respond) and is_large(command.answer)) or writes_files(command):
+        writer.expect_large()
+
+    def apply(transaction: Transaction) -> tuple[RunState, Any]:
+        nonlocal has_successor
+        keyed_command = command
+        rejections.clear()  # the writer calls this again after a conflict
+        if isinstance(command, c.OpenRequest):
+            keyed_command = command._replace(key=transaction.next_request_key())
+        run = transaction.state(key)
+        has_successor = run.successor is not None
+        if not run.id.startswith(run_id):
+            raise RunNotFoundError(run_id)  # the run was deleted, and its key was reused
+        interrupts.check_no_approval_below(transaction, run, command)
+        try:
+            decision = transaction.apply(key, keyed_command, request_id, actor)
+        except (RequestNotFoundError, InvalidTransitionError):
+            if isinstance(command, c.Vote | c.Respond | c.Delegate) and request_id is None:
+                interrupts.raise_if_decided(transaction, key, command)
+            raise
+        if decision.error is not None:
+            rejections.append(decision.error)
+        interrupts.log_answer(transaction, command, decision)
+        return decision.state, decision.reply
+
+    is_synced = isinstance(command, _SYNCED_COMMANDS)
+    try:
+        state, reply = await writer.execute(apply, force_sync=is_synced, is_pure=True)
+    except successors.REJECTIONS as error:
+        if has_successor:
+            await successors.name_successor(readers, error)
+        raise
+    if rejections:
+        raise rejections[0]
+    return state, reply
