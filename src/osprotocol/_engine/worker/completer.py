@@ -69,14 +69,14 @@ class Completer:
         if attempt.history.recorded and attempt.stop_if_unclaimed("it returned"):
             return
         try:
-            dumped = attempt.task_result
-            if dumped is None or dumped[1] is not result:
-                dumped = attempt.claim.workflow.output.dump(result, partial(report_losses, attempt))
+            data, value = attempt.task_result or (None, None)
+            if data is None or value is not result:
+                data, _ = attempt.claim.workflow.output.dump(result, partial(report_losses, attempt))
         except OSProtocolError as invalid:
             self._tasks.spawn(self.end_with_error(attempt, invalid))
             return
         delete_leftovers(attempt.journal)
-        self._finish(attempt, c.Complete(attempt.claim.epoch, attempt.write_buffer.storable(dumped[0])))
+        self._finish(attempt, c.Complete(attempt.claim.epoch, attempt.write_buffer.storable(data)))
 
     async def end_with_error(self, attempt: Attempt, error: BaseException) -> None:
         """End an attempt whose code raised, and release the variables of that code."""

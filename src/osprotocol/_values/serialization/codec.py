@@ -644,7 +644,8 @@ class Codec(Generic[T]):
             try:
                 return Drained(budget.drain(iterable))
             except ValidationError as error:
-                raise InvalidValueError(self.what, ((path, problems_of(error)[0][1]),)) from None
+                _, reason = problems_of(error)[0]
+                raise InvalidValueError(self.what, ((path, reason),)) from None
         is_written_by_user = self.prepare().has_serializers and cls.__module__ not in ("builtins", "itertools")
         if kind_of(iterable) == "iterator" and not is_written_by_user:
             raise InvalidValueError(self.what, ((path, "can be read only once; use a list, or declare it as one"),))

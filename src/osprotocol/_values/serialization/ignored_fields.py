@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import chain, islice, repeat
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from pydantic import RootModel
 from pydantic_core import from_json, to_json
@@ -25,13 +25,17 @@ from osprotocol._values.serialization.provenance import Provenance, name_of, pro
 from osprotocol._values.type_metadata import metadata_for, without_metadata
 from osprotocol.errors import OSProtocolError
 
-_Field: TypeAlias = tuple[dict[str, Any], str]
-"""The location of a stored field: a JSON object and one of its keys."""
-
 _MOST_FIELDS = 20
 """How many candidate fields `ignored_fields` probes. Each probe loads the whole value again."""
 _PROBE = {"no type expects this": [[0]]}
 """A value that no real field holds, which `_is_read` puts in a field to see whether anything reads it."""
+
+
+class _Field(NamedTuple):
+    """The location of a stored field."""
+
+    parent: dict[str, Any]  # a JSON object
+    key: str
 
 
 def ignored_fields(codec: Codec[Any], data: bytes, value: Any) -> dict[str, Any]:
@@ -49,16 +53,12 @@ def ignored_fields(codec: Codec[Any], data: bytes, value: Any) -> dict[str, Any]
     if rewritten == stored:
         return {}
     tree, location_by_path = from_json(stored), dict[str, _Field]()
-    for path, (parent, key) in _missing(tree, from_json(rewritten), "$"):
+    for path, location in _missing(tree, from_json(rewritten), "$"):
         # Among the items of a list, prefer one in which the field is not null.
-        if path not in location_by_path or location_by_path[path][0][key] is None:
-            location_by_path[path] = parent, key
-    unread = (
-        entry
-        for entry in islice(location_by_path.items(), _MOST_FIELDS)
-        if not _is_read(codec, tree, *entry[1], metadata)
-    )
-    return {path: parent[key] for path, (parent, key) in unread}
+        if path not in location_by_path or location_by_path[path].parent[location.key] is None:
+            location_by_path[path] = location
+    candidates = islice(location_by_path.items(), _MOST_FIELDS)
+    return {path: parent[key] for path, (parent, key) in candidates if not _is_read(codec, tree, parent, key, metadata)}
 
 
 class Rename(NamedTuple):
@@ -216,7 +216,7 @@ def _missing(stored: Any, rewritten: Any, path: str) -> Iterator[tuple[str, _Fie
             if key in rewritten:
                 yield from _missing(part, rewritten[key], f"{path}.{key}")
             else:
-                yield f"{path}.{key}", (stored, key)
+                yield f"{path}.{key}", _Field(stored, key)
     elif isinstance(stored, list) and isinstance(rewritten, list):
         for part, rewritten_part in zip(stored, rewritten, strict=False):
             yield from _missing(part, rewritten_part, f"{path}[]")

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import permutations
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 from zlib import crc32
 
 from pydantic_core import core_schema, to_json
@@ -22,9 +22,6 @@ from pydantic_core import core_schema, to_json
 from osprotocol._values.serialization.core_schemas import INNER, Node, is_node, nodes_in, paths_for, wrapped
 from osprotocol._values.serialization.provenance import ITEMS, KEYS, ORDER, Provenance, census, name_of
 from osprotocol.errors import InvalidValueError
-
-_Place: TypeAlias = tuple[Any, list[Node]]
-"""A part of parsed JSON, and the nodes that may read it."""
 
 TAG: Final = "$osprotocol class"
 """The key that names the class of a JSON object while it is being read. It is never stored."""
@@ -41,6 +38,13 @@ class Field(NamedTuple):
 
     keys: list[str]
     schema: Node
+
+
+class _Place(NamedTuple):
+    """A part of parsed JSON, and the nodes that may read it."""
+
+    data: Any
+    nodes: list[Node]
 
 
 class Members:
@@ -120,9 +124,9 @@ class Members:
             InvalidValueError: a class would come back as another.
         """
         (change_by_class := census(value)).subtract(count_by_class)
-        for pair in self.lookalikes:
-            has_same_name = name_of(pair[0]) == name_of(pair[1])
-            old, new = (f"{cls.__module__}:" * has_same_name + name_of(cls) for cls in pair)
+        for old_class, new_class in self.lookalikes:
+            has_same_name = name_of(old_class) == name_of(new_class)
+            old, new = (f"{cls.__module__}:" * has_same_name + name_of(cls) for cls in (old_class, new_class))
             # The keys are "module:name". The module is compared only if both classes have the same name.
             old_change, new_change = (
                 sum(change_by_class[key] for key in change_by_class if name in (key, key.partition(":")[2]))
@@ -138,7 +142,7 @@ class Members:
         Return the names of the stored classes that the type no longer declares, where a union would have to guess a
         replacement.
         """
-        return sorted(set(self._tag([(data, [self._schema])], provenance.layout, provenance)))
+        return sorted(set(self._tag([_Place(data, [self._schema])], provenance.layout, provenance)))
 
     def _tag(self, parts: list[_Place], layout: Mapping[str, Any], provenance: Provenance) -> Iterator[str]:
         """Tag the parts that one layout describes, and then, recursively, the parts inside them.
@@ -184,7 +188,7 @@ class Members:
     def _items(self, choices: list[Node], data: dict[str, Any] | list[Any]) -> list[_Place]:
         """Return each item of a JSON list or object, with the nodes that may read it."""
         parts = data.items() if isinstance(data, dict) else enumerate(data)
-        return [(part, self._part(choices, {}, key)[1]) for key, part in parts]
+        return [_Place(part, self._part(choices, {}, key).nodes) for key, part in parts]
 
     def _part(self, choices: list[Node], data: dict[str, Any], key: Any) -> _Place:
         """Return the part of a JSON object under a key or one of its aliases, and the nodes that may read it.
@@ -206,7 +210,7 @@ class Members:
                 nodes += items[key : key + 1] or items[-1:]
             else:
                 nodes += nodes_in(choice.get("values_schema"))
-        return next((data[alias] for alias in keys if alias in data), None), nodes
+        return _Place(next((data[alias] for alias in keys if alias in data), None), nodes)
 
     def _has_literal_tag(self, choices: list[Node], data: dict[str, Any]) -> bool:
         """Return whether the `Literal` fields of exactly one choice match the data, so that no class name is needed."""

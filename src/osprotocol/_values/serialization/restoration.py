@@ -44,7 +44,7 @@ from collections.abc import Callable, MutableMapping
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from types import SimpleNamespace
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -65,21 +65,31 @@ FROM_TEXT: Final[dict[type, Callable[[str], Any]]] = {
     **{cls: cls.fromisoformat for cls in map(unfrozen, (date, time, datetime))},
 }
 """The classes that are stored as strings and need no declared type, with the function that parses each."""
-_CLASSES: Final[dict[str, tuple[type, type, Callable[[Any], Any]]]] = {
-    "tuple": (tuple, list, tuple),
-    "deque": (deque, list, deque),
-    "iterator": (Drained, list, Restored),
-    "OrderedDict": (OrderedDict, dict, OrderedDict),
-    "Counter": (Counter, dict, Counter),
-    "defaultdict": (defaultdict, dict, lambda items: defaultdict(None, items)),
-    "namespace": (SimpleNamespace, dict, lambda fields: SimpleNamespace(**fields)),
-    "set": (set, frozenset, set),
-    "frozenset": (frozenset, set, frozenset),
-    "int": (int, str, int),
-    "bytes": (bytes, str, str.encode),
-    **{cls.__name__: (cls, str, parse) for cls, parse in FROM_TEXT.items()},
+
+
+class _Conversion(NamedTuple):
+    """How a class that JSON has no form for is restored."""
+
+    original: type
+    loaded: type  # the class that the value has after it is read
+    convert: Callable[[Any], Any]  # from `loaded` back to `original`
+
+
+_CLASSES: Final[dict[str, _Conversion]] = {
+    "tuple": _Conversion(tuple, list, tuple),
+    "deque": _Conversion(deque, list, deque),
+    "iterator": _Conversion(Drained, list, Restored),
+    "OrderedDict": _Conversion(OrderedDict, dict, OrderedDict),
+    "Counter": _Conversion(Counter, dict, Counter),
+    "defaultdict": _Conversion(defaultdict, dict, lambda items: defaultdict(None, items)),
+    "namespace": _Conversion(SimpleNamespace, dict, lambda fields: SimpleNamespace(**fields)),
+    "set": _Conversion(set, frozenset, set),
+    "frozenset": _Conversion(frozenset, set, frozenset),
+    "int": _Conversion(int, str, int),
+    "bytes": _Conversion(bytes, str, str.encode),
+    **{cls.__name__: _Conversion(cls, str, parse) for cls, parse in FROM_TEXT.items()},
 }
-"""For each value of the note ``as``: the original class, the class that it is read as, and the conversion back."""
+"""The conversion for each value of the note ``as``."""
 _NAMES: Final = {(cls, read): name for name, (cls, read, _) in _CLASSES.items() if cls is not bytes}
 """The value of ``as`` for each (original class, class read). `RoundTrip` writes the note for bytes by itself."""
 _FACTORIES: Final[dict[str, Any]] = {"": None} | {

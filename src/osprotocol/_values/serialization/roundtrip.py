@@ -425,8 +425,10 @@ class RoundTrip:
         """
         steps = list(zip(self._owners, self._path, strict=False))
         fields = [f"{owner.__name__}.{key}" for owner, key in steps if owner not in (None, dict)]
-        if steps and steps[-1] in self._excluded and steps[-1][0] is dict:
-            fields.append(steps[-1][1])
+        if steps and steps[-1] in self._excluded:
+            last_owner, last_key = steps[-1]
+            if last_owner is dict:
+                fields.append(last_key)
         fields = fields or [key for owner, key in steps if owner is dict][:1]
         return f"the field {fields[-1]}" if fields else "an item" if steps else "the value"
 
