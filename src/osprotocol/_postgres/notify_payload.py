@@ -84,7 +84,8 @@ class NotifyPayload:
             some: list[tuple[int, object]] = [*runs[start : start + _RUNS_AT_ONCE]]
             if some and 0 < len(self.workflows) <= _MOST_WORKFLOWS:
                 # Earlier releases accept no further field. They make a dict of the runs, which drops this entry.
-                some.insert(0, (some[0][0], [*self.workflows]))
+                first_key, _ = some[0]
+                some.insert(0, (first_key, [*self.workflows]))
             yield encode([0 if start else self.ready, *facts, some])
 
 
@@ -94,7 +95,8 @@ def parse_payloads(texts: Iterable[str]) -> NotifyPayload:
     for text in texts:
         ready, due_at, has_deleted, has_workers, runs = decode(text)
         ready = len(runs) if ready is True else int(ready)  # release 62416b8 sends only whether there are any
-        workflows = set(runs[0][1]) if runs and isinstance(runs[0][1], list) else set()
+        _, first_value = runs[0] if runs else (None, None)  # `texts` may have put the workflows there
+        workflows = set(first_value) if isinstance(first_value, list) else set()
         merged.add(NotifyPayload(dict(runs), ready, due_at, has_deleted, has_workers, workflows=workflows))
     return merged
 

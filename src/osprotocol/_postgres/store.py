@@ -500,14 +500,20 @@ class _Committed(NamedTuple):
     unsent: NotifyPayload | None
 
 
+class _Outcome(NamedTuple):
+    """What an operation returned or raised in one try. The next try overwrites both in the operation."""
+
+    operation: Operation
+    result: Any
+    error: BaseException | None
+
+
 class _Sent:
     """A transaction whose commit was sent and never acknowledged, with the results of its operations."""
 
     def __init__(self, transaction: PostgresTransaction, operations: list[Operation]) -> None:
         self.transaction = transaction
-        self._outcomes: list[tuple[Operation, Any, BaseException | None]] = [
-            (operation, operation.result, operation.error) for operation in operations
-        ]
+        self._outcomes = [_Outcome(operation, operation.result, operation.error) for operation in operations]
 
     def restored(self) -> PostgresTransaction:
         """Restore the results of the operations, now that the transaction is known to be committed, and return it."""

@@ -421,10 +421,11 @@ class Store:
         if version != self._data_version:
             # One snapshot: a commit between two of the reads would be delivered in part, or twice.
             with contextlib.nullcontext() if connection.in_transaction else connection:
-                newest = connection.execute(QUERIES["last_ids"]).get
-                changes = self._changed_since(connection, self.ids.journal, newest[0]) if self._opened else {}
+                last_event, last_run, last_request, last_log = connection.execute(QUERIES["last_ids"]).get
+                changes = self._changed_since(connection, self.ids.journal, last_event) if self._opened else {}
             # Only now: what could not be read is looked for again.
-            self.ids.journal, self.ids.run, self.ids.request, self.ids.log = newest
+            self.ids.journal, self.ids.run = last_event, last_run
+            self.ids.request, self.ids.log = last_request, last_log
             self._data_version = version
             self._opened = True
             self.worker_status_check.request()

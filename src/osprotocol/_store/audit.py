@@ -134,10 +134,18 @@ def _digest_of(text: str) -> str:
     return hashlib.sha256(text.encode("utf-8", "replace")).hexdigest()
 
 
+class ChainLink(NamedTuple):
+    """The place of a record in the hash chain of the audit log."""
+
+    number: int  # 0 before the first record
+    hash: str  # covers this record and all earlier ones
+
+
 def append_to_chain(
-    change_many: Callable[[str, list[Any]], None], records: Iterable[AuditRecord], number: int, before: str
-) -> tuple[int, str]:
-    """Write records after the one with this number and hash. Return the number and hash of the last."""
+    change_many: Callable[[str, list[Any]], None], records: Iterable[AuditRecord], last: ChainLink
+) -> ChainLink:
+    """Write records after the `last` stored one, and return the new end of the chain."""
+    number, before = last
     rows, texts = [], []
     for record, text in map(split_text, records):
         number += 1
@@ -148,7 +156,7 @@ def append_to_chain(
     change_many("add_audit", rows)
     if texts:
         change_many("add_audit_text", texts)
-    return number, before
+    return ChainLink(number, before)
 
 
 def chained(previous: str, number: int, record: AuditRecord) -> str:

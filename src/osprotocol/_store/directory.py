@@ -165,7 +165,7 @@ def _eligibility_among(ask: Query, found: Mapping[str, UserInfo | None], workflo
     return Eligibility(
         memberships=frozenset((name, group_key(group)) for name, user in users.items() for group in user.groups),
         disabled=frozenset(name for name, user in users.items() if why_unable(user, workflow)),
-        aliases=frozenset(pair for pair in addresses.items() if pair[0] not in users),
+        aliases=frozenset((address, name) for address, name in addresses.items() if address not in users),
         other_addresses=frozenset((one, name) for name, user in users.items() for one in other_addresses(ask, user)),
         denials=frozenset(barred.items()),
     )

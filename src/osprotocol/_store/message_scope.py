@@ -27,6 +27,13 @@ _SCOPE = "messages"
 A retry that has the keys of its source gets it at its start, and any other run once its source is deleted."""
 
 
+class BoundedKey(NamedTuple):
+    """A key under which a run receives messages, up to a point in the journal."""
+
+    key: str
+    until: int  # the journal id of the fork that has left this key; `ALL_ROWS` for no bound
+
+
 class Scope(NamedTuple):
     """The messages that a run can receive. Bounds are journal ids, whose order survives changes of the clock.
 
@@ -36,11 +43,15 @@ class Scope(NamedTuple):
     """
 
     since: int
-    inherited: tuple[tuple[str, int], ...] = ()
+    inherited: tuple[BoundedKey, ...] = ()
 
-    def keys(self, state: RunState, key: str) -> tuple[tuple[str, int], ...]:
+    def keys(self, state: RunState, key: str) -> tuple[BoundedKey, ...]:
         """Return the keys whose messages answer the run's wait for a key, each with its upper bound."""
-        return (*(self.inherited if key == state.root_of_keys else ()), (key, ALL_ROWS))
+        return (*(self.inherited if key == state.root_of_keys else ()), BoundedKey(key, ALL_ROWS))
+
+    def to_stored(self) -> list[object]:
+        """Return the scope as nested arrays, for the origin of a run."""
+        return [self.since, [list(bounded) for bounded in self.inherited]]
 
 
 class _Snapshot(NamedTuple):
@@ -61,7 +72,7 @@ def origin_fields(transaction: Transaction, source: RunState) -> dict[str, objec
 
     With them, nothing has to follow a chain of retries back to its first run.
     """
-    return {_SCOPE: list(scope_of(transaction, source))}
+    return {_SCOPE: scope_of(transaction, source).to_stored()}
 
 
 class _Scopes:
@@ -80,7 +91,7 @@ class _Scopes:
         scope = self._scope_by_key[run.key] = found
         for successor, source in reversed(successors):
             if source.root_of_keys != successor.root_of_keys:
-                fork = source.root_of_keys, _accepted(transaction, successor)
+                fork = BoundedKey(source.root_of_keys, _accepted(transaction, successor))
                 scope = Scope(scope.since, (*scope.inherited, fork))
             self._scope_by_key[successor.key] = scope
         return scope
@@ -94,7 +105,7 @@ class _Scopes:
         origin = _origin(transaction, run)
         if _SCOPE in origin:
             since, inherited = origin[_SCOPE]
-            return Scope(since, tuple(map(tuple, inherited)))
+            return Scope(since, tuple(map(BoundedKey._make, inherited)))
         if (source := transaction.find(origin["runId"])) is not None:
             return source
         first = transaction.find(run.seed) or run  # an earlier release has deleted the source
@@ -131,7 +142,7 @@ def detach(transaction: Transaction, deleted: Collection[RunState]) -> None:
     finder = _Scopes()
     scopes = transaction.for_each(lambda one, key: finder.of(one, one.state(key)), list(origins))
     for (key, origin), scope in zip(origins.items(), scopes, strict=True):
-        transaction.execute("set_origin", key, encode({**origin, _SCOPE: list(scope)}))
+        transaction.execute("set_origin", key, encode({**origin, _SCOPE: scope.to_stored()}))
     transaction.execute("forget_setting", _WATERMARK)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle import commands as c
@@ -63,6 +64,17 @@ def _post(transaction: Transaction, number: int, message: Message, by: str, who:
     return sum(
         transaction.for_each(lambda one, wait: _deliver(one, wait, number, message.value, by), [*oldest.values()])
     )
+
+
+class _Topic(NamedTuple):
+    """What matches a message with the requests that wait for it. `topic_of` writes its text."""
+
+    name: str
+    key: str
+
+    @classmethod
+    def parse(cls, text: str) -> _Topic:
+        return cls._make(decode(text))
 
 
 def _ids_of(message: Message) -> tuple[str, str]:
@@ -196,7 +208,7 @@ def _put_back(transaction: Transaction, key: int, position: str | None) -> list[
     """Make the message that a run consumed at a position unread again. Returns its name, if there was one."""
     if taken := transaction.rows("taken_at", key, position):
         transaction.execute("return_messages", key, position)
-    return [topic and decode(topic)[0] for _, topic in taken]
+    return [topic and _Topic.parse(topic).name for _, topic in taken]
 
 
 def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> bool:
@@ -206,7 +218,7 @@ def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> boo
     if not (names := _put_back(transaction, key, command.position)):
         return False
     for other in transaction.state(key).requests:  # another open wait may want it
-        if other.is_open and other.topic is not None and decode(other.topic)[0] in names:
+        if other.is_open and other.topic is not None and _Topic.parse(other.topic).name in names:
             transaction.lock(other.topic)
             _deliver_next(transaction, transaction.state(key), other)
     return True
@@ -276,7 +288,7 @@ def _unread(transaction: Transaction, state: RunState) -> Counter[str]:
     for arguments, topics in _to_count(transaction, state):
         for topic, count in transaction.rows("count_unread", *arguments):
             if topics is None or topic in topics:
-                unread[decode(topic)[0]] += count
+                unread[_Topic.parse(topic).name] += count
     return unread
 
 
@@ -285,7 +297,7 @@ def _to_count(transaction: Transaction, state: RunState) -> Iterator[tuple[tuple
     transaction.expect("topics_of_run", state.key)
     scope, own = scope_of(transaction, state), state.root_of_keys
     awaited = {topic for (topic,) in transaction.rows("topics_of_run", state.key)}
-    for awaited_key in {own, *(decode(topic)[1] for topic in awaited)}:
+    for awaited_key in {own, *(_Topic.parse(topic).key for topic in awaited)}:
         for key, until in scope.keys(state, awaited_key):
             yield (f",{encode(key)}]", scope.since, until, state.key), None if awaited_key == own else awaited
 

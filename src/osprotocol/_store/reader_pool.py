@@ -6,7 +6,7 @@ import asyncio
 import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from osprotocol._store.interface import Reader, Store
 from osprotocol._store.reader import Need
@@ -21,6 +21,20 @@ _MOST = 4
 _MOST_BATCHES = 2
 _ROUNDS = 8
 """A shared read that takes more round trips starts again alone, so that it delays no others."""
+
+
+class _WaitingRead(NamedTuple):
+    """A read that waits for the next batch."""
+
+    query: Callable[[Reader], Any]
+    needs: Sequence[Need]  # the queries that are known beforehand, which the batch fetches together
+
+
+class _ReadOutcome(NamedTuple):
+    """What a read returned or raised. Both are None for a read that nothing awaited any more."""
+
+    result: Any = None
+    error: Exception | None = None
 
 
 class ReaderPool:
@@ -40,7 +54,7 @@ class ReaderPool:
         self._own = threading.local()
         self._free: list[Reader] = []
         self._pending: set[asyncio.Future[Any]] = set()
-        self._waiting: dict[asyncio.Future[Any], tuple[Callable[[Reader], Any], Sequence[Need]]] = {}
+        self._waiting: dict[asyncio.Future[Any], _WaitingRead] = {}
         self._batches: set[object] = set()
         self._closed = False
         self._errors = ErrorLog()
@@ -107,29 +121,30 @@ class ReaderPool:
         else:
             if not self._waiting:
                 future.get_loop().call_soon(self._start_batch)
-            self._waiting[future] = query, needs
+            self._waiting[future] = _WaitingRead(query, needs)
         return future
 
     def _start_alone(self, query: Callable[[Reader], T], future: asyncio.Future[T]) -> None:
-        self._threads.do(lambda: self._read(query, future), lambda outcome: self._resolve(future, *outcome))
+        self._threads.do(lambda: self._read(query, future), lambda outcome: self._resolve(future, outcome))
 
     def _start_batch(self) -> None:
         if self._closed or not self._waiting or len(self._batches) == _MOST_BATCHES:
             return
         batch, self._waiting, loop = self._waiting, {}, asyncio.get_running_loop()
-        outcomes: dict[asyncio.Future[Any], tuple[Any, Exception | None]] = {}
+        outcomes: dict[asyncio.Future[Any], _ReadOutcome] = {}
         durable, token = set[object](), loop.create_future()
         self._batches.add(token)
 
         def read_one(reader: Reader, future: asyncio.Future[Any]) -> None:
-            (query, needs), reader.must_confirm = batch[future], False
+            query, needs = batch[future]
+            reader.must_confirm = False
             try:
                 reader.fetch(needs)
-                outcomes[future] = query(reader), None
+                outcomes[future] = _ReadOutcome(query(reader))
                 if reader.must_confirm:
                     durable.add(future)
             except Exception as error:  # noqa: BLE001 - it is passed to the caller
-                outcomes[future] = None, error
+                outcomes[future] = _ReadOutcome(error=error)
 
         def read(reader: Reader) -> None:
             with suppress(OSProtocolError):  # the unfinished reads run alone, so that each gets its own error
@@ -140,27 +155,27 @@ class ReaderPool:
 
         def settle(futures: list[asyncio.Future[Any]], error: Exception | None) -> None:
             for future in futures:
-                query, _ = batch.pop(future)
+                query = batch.pop(future).query
                 if future in outcomes:
-                    self._resolve(future, *(outcomes.pop(future) if error is None else (None, error)))
+                    self._resolve(future, outcomes.pop(future) if error is None else _ReadOutcome(error=error))
                 elif not future.done():
                     self._start_alone(query, future)
             self._batches.discard(token)
             self._start_batch()
 
-        self._threads.do(lambda: self._read(read, token), lambda outcome: settle(list(batch), outcome[1]))
+        self._threads.do(lambda: self._read(read, token), lambda outcome: settle(list(batch), outcome.error))
 
-    def _read(self, query: Callable[[Reader], T], future: asyncio.Future[T]) -> tuple[T | None, Exception | None]:
+    def _read(self, query: Callable[[Reader], T], future: asyncio.Future[T]) -> _ReadOutcome:
         """Run a read on a thread with its own connection. It is aborted once nothing awaits it."""
         self._own.future, reader = future, None
         try:
             reader = self._take_reader()
             if future.done():
-                return None, None
+                return _ReadOutcome()
             with reader.snapshot():
-                return query(reader), None
+                return _ReadOutcome(query(reader))
         except Exception as error:  # noqa: BLE001 - it is passed to the caller
-            return None, error
+            return _ReadOutcome(error=error)
         finally:
             self._own.future = None  # or the thread would keep it alive until its next read
             if reader is not None:
@@ -178,14 +193,14 @@ class ReaderPool:
         future = getattr(self._own, "future", None)
         return future is not None and future.done()
 
-    def _resolve(self, future: asyncio.Future[Any], found: Any, error: Exception | None) -> None:
+    def _resolve(self, future: asyncio.Future[Any], outcome: _ReadOutcome) -> None:
         self.answered += 1
         if future.done():
             return
-        if error is not None:
-            future.set_exception(error)
+        if outcome.error is not None:
+            future.set_exception(outcome.error)
         else:
-            future.set_result(found)
+            future.set_result(outcome.result)
 
     async def close(self) -> None:
         """Abort the running reads, fail the pending ones with `EngineClosedError`, and end the threads."""

@@ -38,7 +38,7 @@ from osprotocol._lifecycle.state import (
     RunState,
     made_of,
 )
-from osprotocol._store.audit import LOCAL, AuditRecord, append_to_chain, record_of
+from osprotocol._store.audit import LOCAL, AuditRecord, ChainLink, append_to_chain, record_of
 from osprotocol._store.dirty_run import DirtyRun
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.quorum import with_eligibility
@@ -154,6 +154,13 @@ class Cache(Protocol):
         """Returns the run's state; None if this process does not own it."""
 
 
+class _Reply(NamedTuple):
+    """What is remembered under an Idempotency-Key, to answer a repeated request."""
+
+    digest: str  # of the request, to tell a repetition from another request with the same key
+    run: str | None  # the id of the run to answer with
+
+
 def _data_of(text: str) -> bytes | None:
     return text.data if isinstance(text, Large) else None
 
@@ -183,20 +190,22 @@ class Transaction(ABC):
     def __init__(self, cache: Cache, now: int) -> None:
         self.now = now  # a bulk action advances it between its runs
         self.replies_since = now - REPLY_KEPT_US
-        self.claimed: list[tuple[RunState, list[Event]]] = []
+        # `claimed`, `_rows` and `_undo` hold plain tuples, because every claim or step adds one.
+        self.claimed: list[tuple[RunState, list[Event]]] = []  # each run, with the events that its claim has read
         self._cache = cache
         self._runs: dict[int, DirtyRun] = {}
         self._loaded: dict[int, RunState] = {}
-        self._rows: list[tuple[int, Event]] = []
+        self._rows: list[tuple[int, Event]] = []  # the new events in order, each after its run's key
         self._requests: dict[int, RequestState] = {}
         self._logs: list[LogRow] = []
-        # The changes of the current operation, to undo them if it is rejected.
+        # The changes of the current operation, to undo them if it is rejected. Each has the run, and then the run's
+        # earlier state (None if it had no change yet), number of events and `is_rewritten`.
         self._undo: list[tuple[DirtyRun, RunState | None, int, bool]] = []
         self._staged_requests: list[RequestState] = []
         self._audit: list[AuditRecord] = []
         self._staged_audit: list[AuditRecord] = []
-        self._replies: dict[str, tuple[str, str | None]] = {}
-        self._staged_replies: dict[str, tuple[str, str | None]] = {}
+        self._replies: dict[str, _Reply] = {}
+        self._staged_replies: dict[str, _Reply] = {}
         self.changed_queues: dict[str, bool] = {}  # False if runs have only joined it
         self.paused_runs: object = None  # read once for all queues
         self.rated_claims: list[int] = []  # claimed last, when all the commit's queues can be locked in order
@@ -474,7 +483,7 @@ class Transaction(ABC):
         self._staged_audit.append(record)
         if who is not None and who.reply_key is not None and who.reply_key not in self._staged_replies:
             self.check_reply(who)
-            self._staged_replies[who.reply_key] = (who.reply_digest, made or record.run)
+            self._staged_replies[who.reply_key] = _Reply(who.reply_digest, made or record.run)
 
     def check_reply(self, who: Acting | None) -> None:
         """Reject a second change under the same reply key.
@@ -702,10 +711,10 @@ class Transaction(ABC):
             self.lock(f"value {digest}")
             self.execute("delete_unused_value", digest)
 
-    def _write_audit(self) -> tuple[int, str]:
-        """Append the audit records to the chain. Returns the number and hash of the last."""
-        number, before = next(iter(self.rows("newest_audit", 1)), (0, ""))
-        return append_to_chain(self.change_many, self._audit, number, before)
+    def _write_audit(self) -> ChainLink:
+        """Append the audit records to the chain, and return its new end."""
+        newest = next(iter(self.rows("newest_audit", 1)), (0, ""))
+        return append_to_chain(self.change_many, self._audit, ChainLink._make(newest))
 
     def committed(self) -> dict[int, Change]:
         """Return the change of each run, for listeners."""

@@ -157,8 +157,11 @@ async def store_start(query: Query, decision: Decision, commits: CallerCommits) 
     if (transaction := await query("start", values)) is not None:
         commits.add(int(transaction), state)
         return state
-    known = _key_and_text(await query("known", {"id": json.dumps([state.id])}))
-    return None if known is None else state.but(key=known[0], input_digest=known[1])
+    existing = _key_and_text(await query("known", {"id": json.dumps([state.id])}))
+    if existing is None:
+        return None
+    key, input_digest = existing
+    return state.but(key=key, input_digest=input_digest)
 
 
 async def find_joined(query: Query, start: Start, quota: Quota, now: int) -> tuple[int, str] | None:

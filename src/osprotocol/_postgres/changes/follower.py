@@ -87,8 +87,9 @@ class Follower(ABC):
         self.change_queue = ChangeQueue()
         self._seen_event_by_run: dict[int, int] = {}
         self._announced_event_by_run: dict[int, int] = {}
-        self._newest_seen = 0, 0
-        self._newest_written = 0, 0, 0
+        # These two show what a failover has lost. They are plain tuples, because every commit replaces them.
+        self._newest_seen = 0, 0  # the run's key and the event's number; zeros if unknown, or possibly deleted
+        self._newest_written = 0, 0, 0  # the same and the event's instant, for this process's last event
         self._scanned = self.watermark.horizon
         self._has_rested = False
         self._counted: set[int] = set()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from typing import Final
+from typing import Final, NamedTuple
 
 from osprotocol._foundation.clock import Clock, monotonic_s
 from osprotocol._postgres.clock import ServerClock
@@ -26,6 +26,30 @@ _EXIT_S: Final = 1.0
 _SILENT_S_BY_COUNT: Final = {GONE: 0.0, EXITING: _EXIT_S}
 
 
+class _WorkerRow(NamedTuple):
+    """A worker as a heartbeat has read it."""
+
+    key: int
+    beats: int  # its heartbeat count, or `GONE` or `EXITING`
+    seen_at: int
+    digest: int  # changes with what the worker says of itself
+
+
+class _Observation(NamedTuple):
+    """A worker's heartbeat count, and since when this process has seen it unchanged."""
+
+    beats: int
+    since_s: float  # on this process's monotonic clock
+
+
+class _Description(NamedTuple):
+    """The facts about a worker of which a change raises `Heartbeat.revision`."""
+
+    key: int
+    digest: int
+    is_responsive: bool  # `silent_since` does not count it as silent
+
+
 class Heartbeat:
     """Tracks which workers are alive. Each observer times with its own clock how long a count stays unchanged.
 
@@ -40,9 +64,9 @@ class Heartbeat:
         self._lock = threading.Lock()
         self._own: set[int] = set()
         self._leaving: dict[int, int] = {}
-        self._seen: dict[int, tuple[int, float]] = {}
+        self._seen: dict[int, _Observation] = {}
         self._beating: set[int] = set()
-        self._described: list[tuple[int, int, bool]] = []
+        self._described: list[_Description] = []
         self.revision = 0
         self._observed_at = -SILENT_S
         self.beaten_at = monotonic_s()
@@ -98,22 +122,33 @@ class Heartbeat:
         self._replication.note(connection, has_standby)
         if isinstance(clock, ServerClock):
             clock.correct(sent_at, server_time, clock.own())
-        workers = [(key, count, at, digest) for *_, key, count, at, digest in rows if key is not None]
+        workers = [_WorkerRow(key, count, at, digest) for *_, key, count, at, digest in rows if key is not None]
         with self._lock:
-            now = monotonic_s()
-            if now - self._observed_at > 2 * BEAT_S + 1.0:
-                self._seen.clear()
-            before, self._observed_at = self._seen, now
-            self._seen = {
-                worker: (count, before[worker][1] if before.get(worker, (None,))[0] == count else now)
-                for worker, count, _, _ in workers
-            }
-            self._beating = {worker for worker, count, _, _ in workers if count > before.get(worker, (count,))[0]}
+            self._observe(workers)
             self._leaving = {worker: count for worker, count in self._leaving.items() if worker not in leaving}
             if updated == len(own):
-                self.beaten_at = started_at  # not `now`: the process may have been frozen since
-        described = [(key, digest, silent_since(at, None, clock.now()) is None) for key, _, at, digest in workers]
-        if has_orphans or described != self._described or not all(self.is_alive(key) for key, *_ in workers):
+                self.beaten_at = started_at  # not the present: the process may have been frozen since
+        described = [
+            _Description(row.key, row.digest, is_responsive=silent_since(row.seen_at, None, clock.now()) is None)
+            for row in workers
+        ]
+        if has_orphans or described != self._described or not all(self.is_alive(row.key) for row in workers):
             self._described = described
             self.revision += 1
         return bool(updated == len(own))
+
+    def _observe(self, workers: list[_WorkerRow]) -> None:
+        """Note whose heartbeat counts have changed since the last observation. The caller holds the lock."""
+        now = monotonic_s()
+        has_gap = now - self._observed_at > 2 * BEAT_S + 1.0  # time without observations does not count
+        before = {} if has_gap else self._seen
+        self._observed_at = now
+        self._seen, self._beating = {}, set()
+        for row in workers:
+            earlier = before.get(row.key)
+            if earlier is not None and earlier.beats == row.beats:
+                self._seen[row.key] = earlier
+            else:
+                self._seen[row.key] = _Observation(row.beats, now)
+            if earlier is not None and row.beats > earlier.beats:
+                self._beating.add(row.key)

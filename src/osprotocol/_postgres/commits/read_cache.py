@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from functools import cache
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.queries import QUERIES
@@ -76,7 +76,7 @@ class WriteLog:
     def __init__(self) -> None:
         self.count = 0
         self._last_by_query: dict[str, int] = {}
-        self._last_by_argument: dict[tuple[str, int, object], int] = {}
+        self._last_by_argument: dict[tuple[str, int, object], int] = {}  # by query, position and value
 
     def add(self, query: str, rows: Sequence[Sequence[object]]) -> None:
         """Note a write for each row of arguments."""
@@ -97,6 +97,13 @@ class WriteLog:
         return False
 
 
+class _Answer(NamedTuple):
+    """The cached rows of a read."""
+
+    writes_before: int  # the `WriteLog.count` at the read; only later writes can make the rows stale
+    rows: list[tuple[Any, ...]]
+
+
 class ReadCache:
     """Holds the answers of the reads that were named. Any other read goes to the server each time.
 
@@ -108,7 +115,7 @@ class ReadCache:
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
-        self._answers: dict[Need, tuple[int, list[tuple[Any, ...]]]] = {}
+        self._answers: dict[Need, _Answer] = {}
         self._writes = WriteLog()
         self.expected: list[Need] = []
         self.misses = 0
@@ -116,8 +123,8 @@ class ReadCache:
 
     def get(self, need: Need) -> list[tuple[Any, ...]] | None:
         """Return a cached answer, unless it is stale."""
-        known = self._answers.get(need)
-        return None if known is None or self._writes.affects(need, known[0]) else list(known[1])
+        answer = self._answers.get(need)
+        return None if answer is None or self._writes.affects(need, answer.writes_before) else list(answer.rows)
 
     def rows(self, need: Need) -> list[tuple[Any, ...]]:
         """Return the rows of any query."""
@@ -144,7 +151,10 @@ class ReadCache:
         missing = [*((LOAD, run) for run in runs), *(("open_requests", (*run, None)) for run in runs)]
         missing += [need for need in named if self.get(need) is None]
         found = rows_by_need(self._connection.rows_of_all, missing) if missing else {}
-        self._answers |= {need: (self._writes.count, rows) for need, rows in found.items() if only_reads(need[0])}
+        for need, rows in found.items():
+            query, _ = need
+            if only_reads(query):
+                self._answers[need] = _Answer(self._writes.count, rows)
         return found
 
     def note_write(self, query: str, rows: Sequence[Sequence[object]]) -> None:

@@ -156,8 +156,12 @@ class CommitStatement:
             unless: a query and its arguments. If that finds a row, nothing is written.
             is_synced: whether the commit waits until it is on the disk.
         """
-        sql = _sql_of(tuple(self._parts), schema, unless[0] if unless else None, is_synced, bool(self._still))
-        first = [argument.encode() for argument in unless[1:]] if unless else []
+        query: str | None = None
+        first: list[bytes] = []
+        if unless:
+            query, *arguments = unless
+            first = [argument.encode() for argument in arguments]
+        sql = _sql_of(tuple(self._parts), schema, query, is_synced, bool(self._still))
         still = [numbers(self._still)] if self._still else []
         return SqlStatement(sql, Binary([*first, *self._arguments, *cells([self._known], [True]), *still]))
 
@@ -189,7 +193,8 @@ def _sql_of(
         }
         parts.append(f"{name} AS ({_filled(name, marks)})")
         used += len(part.columns)
-    changed = "(SELECT count(*) FROM changed)" if chosen[0][0].name == "changed" else "0"
+    first_part, _ = chosen[0]
+    changed = "(SELECT count(*) FROM changed)" if first_part.name == "changed" else "0"
     still = _filled("count_still", {"{keys}": f"${used + 2}"}) if has_still else "0"
     only_if = {"{changed}": changed, "{still}": still, "{meant}": f"${used + 1}"}
     durable = "" if is_synced else ", set_config('synchronous_commit', 'off', true)"

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 import psycopg
 
@@ -21,6 +21,7 @@ from osprotocol._postgres.keys import Keys
 from osprotocol._postgres.new_runs import check_of, read_identity
 from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.reads.reader import with_requests
+from osprotocol._store.audit import ChainLink
 from osprotocol._store.owned_runs import OwnedRuns
 from osprotocol._store.reader import Need
 from osprotocol._store.rows import checksum, event_of_row
@@ -30,7 +31,6 @@ from osprotocol.errors import StoreError
 
 T = TypeVar("T")
 R = TypeVar("R")
-_Work = tuple[object, Callable[[Transaction], object]]
 """The `sequence` of an operation, and its function."""
 _MOST_DRY_RUNS, _MOST_PASSES = 32, 16
 _LOCK = "SELECT pg_advisory_xact_lock(hashtext(name)) FROM unnest($1::text[]) AS name"
@@ -51,6 +51,13 @@ class OutdatedError(Exception):
 
 class WrongAssumptionError(Exception):
     """`rare_keys` or `assume_ready` was wrong, so nothing was written, and the batch is decided again."""
+
+
+class _Work(NamedTuple):
+    """A function that has yet to run, and whose reads a dry run may find."""
+
+    sequence: object  # as `Operation.sequence`
+    function: Callable[[Transaction], object]
 
 
 class TrackedCache:
@@ -99,7 +106,7 @@ class PostgresTransaction(Transaction):
         self._keys = keys
         self._journals: dict[int, list[Event]] = {}
         self._locked: list[int] = []
-        self._held_times: list[tuple[Any, ...]] = []
+        self._held_times: list[tuple[Any, ...]] = []  # the rows of ``hold_runs``: ready_at and due_at
         self.may_assume = False
         self._unless: tuple[str, ...] | None = None
         self._changes: set[str] = set()
@@ -109,7 +116,7 @@ class PostgresTransaction(Transaction):
         self._held: set[object] = set()
         self._message_keys: list[int] = []
         self._operations = 1
-        self._last_audit: tuple[int, str] | None = None
+        self._last_audit: ChainLink | None = None
 
     def run_all(self, operations: list[Operation]) -> None:
         """Run the operations of a batch, each sequence in its order."""
@@ -139,7 +146,7 @@ class PostgresTransaction(Transaction):
                 rest = (
                     one for one in operations[number + 1 :] if one.sequence is not None and one.sequence not in held
                 )
-                dependent |= self._read_ahead([(one.sequence, one.run) for one in rest])
+                dependent |= self._read_ahead([_Work(later.sequence, later.run) for later in rest])
         return postponed
 
     def for_each(self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
@@ -151,7 +158,7 @@ class PostgresTransaction(Transaction):
             misses = self._reads.misses
             results.append(function(self, item))
             if self._reads.misses > misses and (waits := waits + 1).bit_count() == 1:
-                self._read_ahead(list(enumerate(partial(call, one) for one in items[done:])))
+                self._read_ahead([_Work(number, partial(call, later)) for number, later in enumerate(items[done:])])
         return results
 
     def _read_ahead(self, works: list[_Work]) -> set[object]:
@@ -166,10 +173,10 @@ class PostgresTransaction(Transaction):
             dry = DryRun(self, self._reads.get, self.now)
             dry.replies_since = self.replies_since
             outcomes = defaultdict[object, set[Outcome]](set)
-            for sequence, work in works:
+            for sequence, function in works:
                 if "blocked" not in (earlier := outcomes[sequence]):
-                    if (outcome := dry.outcome_of(work)) == "blocked" and earlier:
-                        dependent.add(work)
+                    if (outcome := dry.outcome_of(function)) == "blocked" and earlier:
+                        dependent.add(function)
                     earlier.add(outcome)
             needs |= dict.fromkeys(dry.needs)
             self.lock(*sorted(dry.locks))
@@ -177,7 +184,7 @@ class PostgresTransaction(Transaction):
                 self._reads.fetch(needs)
             except UnicodeEncodeError:
                 break  # nothing was sent, and the real run rejects only the operation with that text
-            works = [(sequence, work) for sequence, work in works if "unfetched" in outcomes[sequence]]
+            works = [work for work in works if "unfetched" in outcomes[work.sequence]]
         return dependent
 
     def get(self, key: int) -> RunState | None:
@@ -443,5 +450,5 @@ class PostgresTransaction(Transaction):
             return connection.rows("checksum_of_event", (run, event.number)) == [(checksum(run, event),)]
         if self._last_audit is None:
             return False
-        number, last_hash = self._last_audit
-        return connection.rows("audit_hash", (number,)) == [(last_hash,)]
+        last = self._last_audit
+        return connection.rows("audit_hash", (last.number,)) == [(last.hash,)]

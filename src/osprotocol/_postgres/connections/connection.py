@@ -202,7 +202,8 @@ class Connection:
         self.begin()
         for dumped in [*map(self._pipeline.dump, calls)]:  # all or none, if an argument is rejected
             self._unsent.append(dumped)
-            self._unsent_bytes += sum(map(len, filter(None, dumped[1])))
+            _, values, _ = dumped
+            self._unsent_bytes += sum(map(len, filter(None, values)))
             if self._unsent_bytes > _MOST_UNSENT_BYTES:
                 self._send_deferred()
 

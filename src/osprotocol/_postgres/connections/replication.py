@@ -7,7 +7,7 @@ without committing anything must call `Replication.confirm`.
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._postgres.connections.connection import Connection
@@ -16,15 +16,22 @@ _TRUSTED_S: Final = 3.0
 """How long we rely on having seen no synchronous standby: a reload can add one. Each heartbeat looks again."""
 
 
+class _WithoutStandby(NamedTuple):
+    """The server that had no synchronous standby when this process last looked."""
+
+    server: str  # as in `Connection`; empty if it had a standby
+    seen_at_s: float  # on the monotonic clock
+
+
 class Replication:
     """Remembers that a server has no synchronous standby, so that `confirm` costs nothing there."""
 
     def __init__(self) -> None:
-        self._without_standby = "", 0.0
+        self._without_standby = _WithoutStandby("", 0.0)
 
     def note(self, connection: Connection, has_standby: bool) -> None:
         """Record whether the server of a connection has a synchronous standby now."""
-        self._without_standby = "" if has_standby else connection.server, monotonic_s()
+        self._without_standby = _WithoutStandby("" if has_standby else connection.server, monotonic_s())
 
     def confirm(self, connection: Connection) -> None:
         """Wait until all that a connection has read is as durable as a commit. It must not be in a transaction."""

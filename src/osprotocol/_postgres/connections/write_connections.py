@@ -22,7 +22,7 @@ class WriteConnections:
 
     def __init__(self, first: Connection, connect: Callable[[], Connection]) -> None:
         self._connect = connect
-        self._idle = deque([(first, 0.0)])
+        self._idle = deque([(first, 0.0)])  # each with the monotonic time at which it was given back, oldest first
         self._opened = {first}
         self._is_closed = False
 
@@ -33,9 +33,10 @@ class WriteConnections:
     def take_idle(self) -> Connection | None:
         """Take the connection that was used last, if any is idle."""
         with suppress(IndexError):
-            while (connection := self._idle.pop()[0]).is_lost:
-                pass
-            return connection
+            while True:
+                connection, _ = self._idle.pop()
+                if not connection.is_lost:
+                    return connection
         return None
 
     def take(self) -> Connection:
@@ -57,8 +58,10 @@ class WriteConnections:
     def close_spare(self) -> None:
         """Close a second connection that has been idle for a while."""
         with suppress(IndexError):
-            if len(self._idle) > 1 and monotonic_s() - self._idle[0][1] > _IDLE_S:
-                self._idle.popleft()[0].close()
+            _, idle_since_s = self._idle[0]
+            if len(self._idle) > 1 and monotonic_s() - idle_since_s > _IDLE_S:
+                spare, _ = self._idle.popleft()
+                spare.close()
 
     def close(self) -> None:
         """Close the idle connections now, and the others when they are given back."""

@@ -28,7 +28,8 @@ def rows_by_need(
             found[group[0]] = rows
         else:
             for row in rows:
-                found[group[row[0] - 1]].append(row[1:])
+                turn, columns = row[0], row[1:]  # `_for_each` puts the need's number in its group first, from 1
+                found[group[turn - 1]].append(columns)
     return found
 
 
@@ -37,7 +38,8 @@ def _statement(group: list[Need]) -> Need:
         return group[0]
     columns = list(zip(*(arguments for _, arguments in group), strict=True))
     arrays = (numbers(one) if any(isinstance(value, int) for value in one) else texts(one) for one in columns)
-    return _for_each(group[0][0], len(columns)), tuple(arrays)
+    query, _ = group[0]
+    return _for_each(query, len(columns)), tuple(arrays)
 
 
 @cache

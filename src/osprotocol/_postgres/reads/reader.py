@@ -162,8 +162,9 @@ class PostgresReader(Reader):
 
 def _can_match(need: Need) -> bool:
     """Return False if an argument is a text that no row can contain."""
+    _, arguments = need
     try:
-        return not any(isinstance(one, str) and b"\0" in one.encode() for one in need[1])
+        return not any(isinstance(argument, str) and b"\0" in argument.encode() for argument in arguments)
     except UnicodeEncodeError:
         return False
 
