@@ -1,7 +1,10 @@
-"""`AbandonedBlocks`: blocks whose rollback has begun, and whose code no longer raises the error that caused it.
+"""Finishes the rollback of a saga whose code no longer raises the error that started the rollback.
 
-That is what a deploy leaves if it fixes the bug. The journal has all that such a rollback needs, once the code has
-registered the recorded undos. So whatever the code does next in its block is ignored, and the attempt fails afterward.
+This happens when a deploy fixes a bug while the resulting rollback is under way. On replay, the new code continues
+where the journal says that the block failed. That would normally stop the run with a mismatch, and leave its work half
+undone. But once the code has registered all recorded undos, the rollback no longer needs the code. So `Supervisor`
+*abandons* the block: it ignores whatever the code does next, lets the rollback finish, and then fails the attempt. A
+retry executes the fixed code.
 """
 
 from __future__ import annotations
@@ -19,82 +22,118 @@ from osprotocol._runtime.stored.markers import AbandonedSaga
 
 
 class AbandonedBlocks:
-    """Finds such blocks among the open ones of an attempt, and knows how that attempt ends."""
+    """Decides which open blocks of an attempt can be abandoned, and remembers the blocks that were.
+
+    Args:
+        attempt: the attempt that replays the blocks.
+        open_blocks: the supervisor's open blocks by position. The supervisor keeps this mapping up to date.
+    """
 
     def __init__(self, attempt: Attempt, open_blocks: Mapping[str, Block]) -> None:
         self._attempt = attempt
         self._open_blocks = open_blocks
         self._blocks: dict[str, Block] = {}
+        """The abandoned blocks by position, including those whose rollback has finished."""
 
     @cached_property
     def _recorded(self) -> dict[str, saga_blocks.Block]:
+        """What the journal says about each block, by the block's position."""
         return self._attempt.history.saga_blocks()
 
     def __contains__(self, block: Block) -> bool:
         return block.position in self._blocks
 
     def add(self, block: Block) -> None:
-        """Note that a block rolls back without its code."""
+        """Mark a block as abandoned."""
         self._blocks[block.position] = block
 
     def find_around(self, position: str) -> list[Block]:
-        """Return the outermost block around a position that can be abandoned, and the open ones in it, inner first."""
-        around = filter(None, map(self._open_blocks.get, reversed(list(groups_around(position)))))
-        intact = (block for block in around if not self._has_undo_at(block, position))
-        outermost = next(filter(self._can_be_abandoned, intact), None)
+        """Return the blocks to abandon if the code differs from the journal at `position`; empty if there are none.
+
+        The last item is the outermost block around the position that can be abandoned. The open blocks nested in that
+        block precede it, inner blocks first.
+        """
+        enclosing = filter(None, map(self._open_blocks.get, reversed(list(groups_around(position)))))
+        candidates = (block for block in enclosing if not self._has_undo_at(block, position))
+        outermost = next(filter(self._can_be_abandoned, candidates), None)
         if outermost is None:
             return []
-        inner = [block for at, block in self._open_blocks.items() if at.startswith(outermost.body)]
+        inner = [
+            block for block_position, block in self._open_blocks.items() if block_position.startswith(outermost.body)
+        ]
         return [*reversed(inner), outermost]
 
     def _has_undo_at(self, block: Block, position: str) -> bool:
-        """Return whether the code differs at a recorded undo, which `has_all_undos` misses once it is claimed."""
+        """Return whether the journal has one of the block's undos at `position`, where the code differs.
+
+        Such a block cannot be abandoned. `has_all_undos` does not notice, because a call claims the record at its
+        position even if the two do not match.
+        """
         record = self._attempt.history.recorded.get(position)
         return record is not None and _is_undo_in(block, position, record.kind)
 
     def _can_be_abandoned(self, block: Block) -> bool:
+        """Return whether an error has started the block's rollback, and the rollback can finish without the code."""
         attempt, recorded = self._attempt, self._recorded.get(block.position)
         if recorded is None or recorded.cause != "error":
             return False
-        # After a rollback that the code has seen to its end, it may have handled the error and gone on.
+        # If the rollback finished without being abandoned, the code may have handled the error and continued. The later
+        # records then depend on that error.
         if recorded.rolled_back is not None and not attempt.history.markers.has(block.position, AbandonedSaga()):
             return False
         return has_all_undos(attempt, block)
 
     def has_author_elsewhere(self, block: Block) -> bool:
-        """Return whether another worker has the code that began a rollback, and could also handle its error."""
+        """Return whether another worker still has the code version that started the block's rollback.
+
+        That worker should get the run instead, because its code raises the error and can also handle it.
+        """
         attempt = self._attempt
-        author = attempt.history.recorded[f"{block.rollback}1"].code
-        return author in attempt.codes_elsewhere() - {attempt.claim.workflow.code}
+        original_code = attempt.history.recorded[f"{block.rollback}1"].code
+        return original_code in attempt.codes_elsewhere() - {attempt.claim.workflow.code}
 
     def covers(self, position: str) -> bool:
-        """Return whether a position belongs to the code of such a block, and not to a rollback."""
+        """Return whether `position` is in the body of an abandoned block that is still open.
+
+        The replay skips such records. Positions in the rollback of an open block do not count, even of a nested block.
+        """
         groups = list(groups_around(position))
-        rollbacks = tuple(self._open_blocks[group].rollback for group in groups if group in self._open_blocks)
+        rollback_prefixes = tuple(self._open_blocks[group].rollback for group in groups if group in self._open_blocks)
         is_inside = any(group in self._blocks and group in self._open_blocks for group in groups)
-        return is_inside and not position.startswith(rollbacks)
+        return is_inside and not position.startswith(rollback_prefixes)
 
     def failure(self) -> Exception:
-        """Return the error with which the attempt fails. Its retry begins all of these blocks again."""
+        """Return the error with which the attempt fails after the abandoned blocks have rolled back."""
         error = RuntimeError(
             f"the saga at position {next(iter(self._blocks))} had begun to roll back, and the deployed code no longer "
             "raises its error. The rollback has finished, but no `except` or `finally` block has run; retry the run"
         )
+        # `BESIDE` lists the blocks that a retry starts again. A terminal error is not retried automatically.
         vars(error).update({BESIDE: list(self._blocks), "__osp_terminal__": self._may_be_terminal()})
         return error
 
     def _may_be_terminal(self) -> bool:
-        """Return whether the lost error may have been one that no automatic retry follows, like a declined card."""
-        bodies = tuple(block.body for block in self._blocks.values())
-        records = (record for at, record in self._attempt.history.recorded.items() if at.startswith(bodies))
+        """Return whether the original error may have ruled out an automatic retry, as a declined card does.
+
+        The journal does not have that error, so this guesses from the records in the blocks: a denied approval or a
+        terminal failure counts. After a wrong True, a person has to retry the run.
+        """
+        body_prefixes = tuple(block.body for block in self._blocks.values())
+        records = (
+            record for position, record in self._attempt.history.recorded.items() if position.startswith(body_prefixes)
+        )
         return any(record.is_denied or (record.failure or {}).get("terminal") for record in records)
 
 
 def has_all_undos(attempt: Attempt, block: Block) -> bool:
-    """Return whether the replayed code has registered every undo that the journal has in a block."""
+    """Return whether the replayed code has registered every undo that the journal has for a block."""
     unclaimed = attempt.cursor.unclaimed.items()
     return not any(_is_undo_in(block, position, record.kind) for position, record in unclaimed)
 
 
 def _is_undo_in(block: Block, position: str, kind: str) -> bool:
+    """Return whether a record of this kind and position is a saga record in the block's body.
+
+    Besides the registrations of undos, that includes the records of nested blocks.
+    """
     return kind == SAGA and position.startswith(block.body)

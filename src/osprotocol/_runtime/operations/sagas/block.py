@@ -1,4 +1,8 @@
-"""An open block of `ctx.saga`, and the undos that it owes."""
+"""The in-memory state of an open `ctx.saga` block, and of the undos that its code has registered.
+
+A *block* is one ``async with ctx.saga()`` statement. An *undo* is a compensating step, which runs in the block's
+*rollback* if the code in the block (its *body*) does not complete. Each pass builds this state again.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +16,14 @@ from osprotocol.workflow import StepDefinition
 
 
 class Undo(NamedTuple):
-    """A registered undo.
+    """A compensating step that the code has registered with `Saga.undo`.
 
     Attributes:
-        order: sorts the undos of a run as the journal has them.
-        position: of its registration, from which its idempotency key derives.
-        arguments, variables: copies from that moment.
+        order: a number that sorts the undos of a run in the order of their registrations in the journal.
+        position: the position of the registration. The undo's idempotency key derives from it.
+        definition: the step to execute.
+        arguments: copies of the step's arguments, made at the registration.
+        variables: a copy of the context variables, made at the registration.
     """
 
     order: int
@@ -33,11 +39,15 @@ class Undo(NamedTuple):
 
 @dataclass(eq=False)
 class Block:
-    """A block that has neither completed nor finished its rollback.
+    """A saga block that has neither completed nor finished its rollback.
 
     Attributes:
-        branch: the number of its body in the positions.
-        outer, inner: the block directly around it, and the open ones directly in it.
+        position: the position of the `ctx.saga` call.
+        branch: the branch number in the positions of the body. The rollback has the next number. A retry that starts
+            the block again uses higher numbers, and so gets new idempotency keys.
+        outer: the block that directly contains this block; None if it is not nested.
+        inner: the positions of the open blocks directly inside this block.
+        undos: the registered undos, including those of inner blocks that have completed.
     """
 
     position: str
@@ -48,14 +58,14 @@ class Block:
 
     @property
     def body(self) -> str:
-        """How the positions in its body begin."""
+        """The prefix of the positions in the body, such as ``3.1.`` for a block at position 3."""
         return body_prefix(self.position, self.branch)
 
     @property
     def rollback(self) -> str:
-        """How the positions in its rollback begin."""
+        """The prefix of the positions in the rollback, such as ``3.2.`` for a block at position 3."""
         return rollback_prefix(self.position, self.branch)
 
     def newest_first(self) -> list[Undo]:
-        """Return its undos in the order in which they run."""
+        """Return the block's undos in the order in which a rollback runs them."""
         return sorted(self.undos, key=lambda undo: undo.order, reverse=True)

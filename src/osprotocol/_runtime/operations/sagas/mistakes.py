@@ -1,4 +1,8 @@
-"""Finds a wrong undo when it is registered. Otherwise, it would stay hidden until a rollback needs it."""
+"""Checks an undo (a saga's compensating step) for common mistakes when the code calls `Saga.undo`.
+
+An undo runs only in a rollback, which is rare. Without these checks, a mistake such as a missing argument would stay
+hidden until something else has already gone wrong.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ _PASS_ARGUMENTS = "write saga.undo(function, argument)"
 
 
 def problem_with(fn: object, args: tuple[Any, ...], kwargs: dict[str, Any]) -> str | None:
-    """Return why an undo could never run; None if nothing shows that."""
+    """Return a message that says why ``fn(*args, **kwargs)`` cannot run as an undo; None if no check fails."""
     if isinstance(fn, Workflow):
         return f"{fn.name} is a workflow or task; an undo is a step, so pass a function or a @step"
     if not callable(fn):
@@ -26,9 +30,9 @@ def problem_with(fn: object, args: tuple[Any, ...], kwargs: dict[str, Any]) -> s
         return f"an undo is already a step, and cannot call ctx.step; {_PASS_ARGUMENTS}"
     definition = step_definition(fn)
     try:
-        signature = inspect.signature(definition.function, follow_wrapped=False)  # a decorator may add arguments
+        signature = inspect.signature(definition.function, follow_wrapped=False)  # a decorator may supply arguments
     except (TypeError, ValueError, NameError):
-        return None  # it has no signature, or annotations that only a type checker can resolve
+        return None  # the function has no signature, or has annotations that only a type checker can resolve
     try:
         signature.bind(*args, **kwargs)
     except TypeError as error:
@@ -37,7 +41,11 @@ def problem_with(fn: object, args: tuple[Any, ...], kwargs: dict[str, Any]) -> s
 
 
 def _wraps_step(fn: Callable[..., Any]) -> bool:
-    """Return whether it is `ctx.step` or ``lambda: ctx.step(...)``, as one would give to an `AsyncExitStack`."""
+    """Return whether `fn` is `ctx.step` or ``lambda: ctx.step(...)``, as code written for `AsyncExitStack` passes.
+
+    Any bound method of a context counts. For a function, this is a guess: its closure holds a context, and the first
+    global or attribute that it uses is ``step``. A wrapper that the guess misses fails only when the undo runs.
+    """
     if not isinstance(fn, FunctionType):
         return isinstance(getattr(fn, "__self__", None), Context)
     has_context = any(isinstance(cell.cell_contents, Context) for _, cell in cells_of(fn))
@@ -53,15 +61,25 @@ class _Capture(NamedTuple):
 
 
 class Closures:
-    """Notices undos that share a loop's variable. All of them would see its last value."""
+    """Detects undos whose closures share a loop variable, so that all of them would see its last value.
+
+    An example is ``for item in items: saga.undo(lambda: release(item))``. A wrong guess only logs a warning. Each
+    attempt has one instance.
+    """
 
     def __init__(self) -> None:
         self._last: dict[tuple[CodeType, str], _Capture] = {}
+        """By function code and variable name, what the latest undo captured: its outermost block's position, the cell,
+        and the value in the cell."""
 
     def warning_for(self, fn: Callable[..., Any], block: Block) -> str | None:
-        """Note an undo. Warn if the same code has registered one before that now sees another value."""
+        """Remember what `fn` captures, and return a warning if an earlier undo shares a variable that has changed.
+
+        Only undos with the same function code are compared. None means that there is nothing to warn of.
+        """
         if not isinstance(fn, FunctionType):
             return None
+        # A completed block passes its undos to the block around it, so compare within the outermost block.
         while block.outer is not None:
             block = block.outer
         for name, cell in cells_of(fn):

@@ -1,4 +1,9 @@
-"""The attention requests of a rollback. Each has a position of its own, and the answers ``retry`` and ``skip``."""
+"""The attention requests with which a saga's rollback asks a person what to do when it cannot continue.
+
+A rollback asks when an undo has failed or run out of time, or when work that the undos must wait for has not ended. The
+answer is ``retry`` or ``skip``. Each request takes the next position in the rollback's branch, so its answer is
+replayed like any other outcome. `rollback.py` decides when to ask, and acts on the answer.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +23,20 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
 _ERROR_CHARACTERS = 500
+"""How many characters of an undo's error a prompt shows."""
 _SKIP_UNDO = "'skip' to continue without it; then its work stays, and the run cannot be retried."
 
 
 class Question(NamedTuple):
-    """What a person is asked, and about which step or child run."""
+    """The content of a rollback's attention request.
+
+    Attributes:
+        problem: ``failed`` if an undo has no retries left, ``overdue`` if the time limit has cut off an undo, and
+            ``running`` if a step or child run has not ended.
+        name: the name of that undo or step; ``ctx.run`` for a child run.
+        position: the position of that undo, step or child run, and not of the request.
+        prompt: the text that the person reads.
+    """
 
     problem: Literal["failed", "overdue", "running"]
     name: str
@@ -31,21 +45,21 @@ class Question(NamedTuple):
 
 
 def after_failure(name: str, position: str, failure: dict[str, Any]) -> Question:
-    """Ask about an undo that has no retries left."""
+    """Return the question about an undo that has no retries left. `failure` is the record of its last error."""
     error = f"{failure['type']}: {failure['message']}"[:_ERROR_CHARACTERS]
     retry = "Answer 'retry' to run it again with the same idempotency key"
     return Question("failed", name, position, f"The undo {name!r} failed ({error}). {retry}, or {_SKIP_UNDO}")
 
 
 def after_time_limit(name: str, position: str) -> Question:
-    """Ask about an undo that the program's own time for cleanup has cut off."""
+    """Return the question about an undo that the run's own ``graceful_timeout_ms`` has cut off."""
     problem = f"The undo {name!r} did not finish within graceful_timeout_ms, so it may or may not have had its effect"
     retry = "Answer 'retry' to run it again with the same idempotency key and without that limit"
     return Question("overdue", name, position, f"{problem}. {retry}, or {_SKIP_UNDO}")
 
 
 def about_unfinished(name: str, position: str, description: str) -> Question:
-    """Ask about work that may still have an effect."""
+    """Return the question about a step or child run that is still running, and so may still have an effect."""
     prompt = (
         f"The rollback waits for {description}, which has not ended within the cleanup time. "
         "It continues by itself when that work ends or its worker is gone. Answer 'skip' to continue at once; then "
@@ -55,14 +69,20 @@ def about_unfinished(name: str, position: str, description: str) -> Question:
 
 
 class UndoRequest(RequestWait):
-    """A question at the next position of a rollback."""
+    """An attention request of a rollback. Creating it takes the next position of the rollback's branch."""
 
     def __init__(self, attempt: Attempt, branch: Branch, question: Question) -> None:
         super().__init__(attempt, branch, branch.next_position())
         self._question = question
 
-    async def ask(self, work: UnfinishedWork, is_over: Callable[[], bool]) -> str:
-        """Return the recorded answer, or wait for one. Once the problem `is_over`, the answer is ``retry``."""
+    async def ask(self, unfinished_work: UnfinishedWork, is_resolved: Callable[[], bool]) -> str:
+        """Return ``retry`` or ``skip``: the recorded answer, or else the answer that a person gives.
+
+        Args:
+            unfinished_work: checks `is_resolved` again whenever all branches are suspended.
+            is_resolved: returns whether the problem has gone away by itself. The request is then withdrawn, and the
+                answer is ``retry``.
+        """
         attempt = self.attempt
         recorded = attempt.history.recorded.get(self.position)
         attempt.cursor.claim(self.position)
@@ -70,12 +90,13 @@ class UndoRequest(RequestWait):
             replayed = await replay_outcome(attempt, self.branch, self.position, recorded.completed)
             return _action_in(replayed.value)
         await attempt.pass_boundary(self.branch, durable=False)
-        with work.resolving(self._wait, lambda: self.is_waiting and is_over()):
+        with unfinished_work.resolving(self._wait, lambda: self.is_waiting and is_resolved()):
             action: str | None = await self.outcome(is_opened=recorded is not None)
+        # The action is None if the problem went away before anyone answered.
         return action or await self._withdraw()
 
     async def _withdraw(self) -> str:
-        """Close the request, and record the answer that a person would have given."""
+        """Close the open request, then record and return ``retry`` as if a person had answered."""
         attempt = self.attempt
         await attempt.pass_boundary(self.branch, durable=False)
         attempt.claim.log("info", "the work that the rollback waited for has ended, so the rollback continues")
@@ -84,6 +105,7 @@ class UndoRequest(RequestWait):
         return "retry"
 
     def _entry(self, action: str) -> c.Entry:
+        """Return the journal entry that records an answer."""
         return c.Entry("request.completed", self.position, "attention", value=encode({"action": action}))
 
     def open(self, transaction: Transaction) -> Any:
@@ -100,5 +122,6 @@ class UndoRequest(RequestWait):
 
 
 def _action_in(answer: str | None) -> str:
+    """Return the action in the JSON of an answer, which is either a string or ``{"action": ...}``."""
     value = decode(answer)
     return str(value["action"] if isinstance(value, dict) else value)

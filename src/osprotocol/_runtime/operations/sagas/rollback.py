@@ -1,4 +1,13 @@
-"""`Rollback`: runs the undos of a block, in a branch that neither a cancel nor a stopped group reaches."""
+"""Runs the undos (compensating steps) of one saga block, newest first.
+
+A rollback runs in a branch of its own that has no parent, so neither the run's cancel nor the stop of a gather or race
+interrupts it. It records its start, waits until the block's steps and child runs have ended, executes the undos one at
+a time, and records its end. Where it cannot continue, it asks a person to retry or skip. Each record, undo and request
+takes the branch's next position, so a replay resumes the rollback where it left off.
+
+Usually the code that leaves the block waits in `Rollback.join`, and continues afterward. *Halted* code never continues:
+the attempt is out of time, or a deploy has changed the block (see `supervisor.py`).
+"""
 
 from __future__ import annotations
 
@@ -30,14 +39,20 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
 
 _RECHECK_US = 50 * US_PER_MS
+"""How soon `_TimeLimit` tries again if it has expired while the undo cannot be interrupted."""
 
 
 class Rollback(BranchGroup):
-    """The rollback of one block, as the group of its only branch. It starts at once.
+    """The rollback of one block, as a group with a single branch. Creating it starts that branch.
 
     Args:
-        on_end: called when its last record is delivered.
-        is_abandoned: although its cause is an error, no code leaves its block; see `abandoned.py`.
+        attempt: the attempt that executes the block.
+        block: the block to roll back.
+        cause: why the block rolls back.
+        unfinished_work: finds the steps and child runs that the undos must wait for.
+        on_end: called with the block once the rollback's last record is delivered.
+        is_abandoned: the cause is an error, but the deployed code no longer raises it, so no code leaves the block; see
+            `abandoned.py`.
     """
 
     is_rollback = True
@@ -47,7 +62,7 @@ class Rollback(BranchGroup):
         attempt: Attempt,
         block: Block,
         cause: Cause,
-        work: UnfinishedWork,
+        unfinished_work: UnfinishedWork,
         on_end: Callable[[Block], None],
         *,
         is_abandoned: bool,
@@ -58,23 +73,32 @@ class Rollback(BranchGroup):
         self._cause = cause
         self._is_abandoned = is_abandoned
         self._is_code_halted = is_abandoned or cause in HALTING_CAUSES
-        self._work = work
+        self._work = unfinished_work
         self._on_end = on_end
         self._undos = block.newest_first()
         self._skipped: list[str] = []
+        """The names of the undos that a person has skipped."""
         self._has_skipped_wait = False
+        """Whether a person has let the rollback continue while other work was still running."""
         self._waiting_code: Wait | None = None
+        """The wait of the branch that is suspended in `join`; None until a branch has joined."""
         self._may_code_continue = False
         self._branch = attempt.spawn(self._run(), block.rollback, None, self)
         self.limit = _TimeLimit(attempt, self._branch)
 
     def first_record(self) -> c.Entry:
-        """Return the record which says that it has begun."""
+        """Return the journal entry that marks the start of the rollback."""
         value = encode({"cause": self._cause, "undos": [undo.name for undo in self._undos]})
         return c.Entry(ROLLING_BACK, f"{self._block.rollback}1", SAGA, value=value)
 
     async def join(self, branch: Branch) -> asyncio.CancelledError | None:
-        """Suspend the code that leaves the block. Return the cancel that has arrived meanwhile, if one has."""
+        """Suspend the branch that leaves the block until the rollback has finished.
+
+        If the code is halted, this never returns.
+
+        Returns:
+            The cancel that arrived during the wait, for the caller to raise; None if there was none.
+        """
         cancel = None
         while not self._may_code_continue:
             self._waiting_code = RollbackWait()
@@ -83,7 +107,7 @@ class Rollback(BranchGroup):
             except asyncio.CancelledError as error:
                 cancel = error
             except BranchStopped:
-                continue  # its next operation finds that out
+                continue  # the branch notices the stop at its next operation
         return cancel
 
     async def _run(self) -> None:
@@ -99,16 +123,21 @@ class Rollback(BranchGroup):
             self.limit.stop()
 
     async def _begin(self) -> None:
+        """Replay or write the rollback's first record."""
         position = self._branch.next_position()
         if self._cause in HALTING_CAUSES:
-            return  # the halt has recorded it
-        if not self._is_abandoned:  # otherwise no code has led here, which could differ from that of a lost worker
+            return  # the supervisor has already written or replayed the record
+        # The check catches changed code that fails where the recorded code, or that of a crashed worker, did something
+        # else. No code has led to an abandoned rollback, so there is nothing to check.
+        if not self._is_abandoned:
             check_recorded(self._attempt, position, OperationCall(SAGA, SAGA))
         await self._conclude(self.first_record())
 
     async def _end(self) -> None:
+        """Replay or write the rollback's last record, close the block, and resume the code unless it is halted."""
         position = self._branch.next_position()
         value = encode({"skipped": self._skipped, "skippedWait": self._has_skipped_wait})
+        # The marker shows later passes that no code saw this rollback end, so they may abandon the block too.
         if self._is_abandoned and position not in self._attempt.history.recorded:
             self._attempt.journal.mark(self.position, AbandonedSaga())
         await self._conclude(c.Entry(ROLLED_BACK, position, SAGA, value=value))
@@ -118,7 +147,11 @@ class Rollback(BranchGroup):
             self._attempt.scheduler.resolve(self._waiting_code)
 
     async def _conclude(self, entry: c.Entry) -> None:
-        """Replay or write a record. It waits for the end of the replay: an error of changed code undoes nothing."""
+        """Replay the record at the branch's current position, or write `entry` if there is none.
+
+        A new record waits until the whole journal has been replayed. So an error that changed code raises during the
+        replay does not undo anything.
+        """
         attempt, branch = self._attempt, self._branch
         recorded = attempt.history.recorded.get(branch.position)
         if recorded is not None:
@@ -130,22 +163,27 @@ class Rollback(BranchGroup):
     # ---------------------------------------------------------------- the undos
 
     async def _undo(self, undo: Undo) -> None:
-        """Execute an undo until it has finished, or a person skips it."""
+        """Execute an undo until it succeeds or a person skips it."""
         key = f"{self._attempt.claim.state.root_of_steps}:{undo.position}"
         while (failure := await self._execute(undo, key)) is not None:
             answer = await self._ask(self._question_after(undo, failure))
             if answer == "skip":
                 self._skip(undo)
                 return
+            # Retry with the key that the failed execution used. A transactional step adds a random part to its key.
             key = failure.get(KEY, key)
             await self._await_own_threads()
         await self._await_own_threads()
 
     async def _await_own_threads(self) -> None:
-        """A try that was cut off must not run beside the next undo, or undo the work of a retry."""
+        """Wait for the threads that the undos have left running.
+
+        A try that was cut off must not run beside the next undo, or undo the work of a later retry of the run.
+        """
         await self._await_end_of(lambda: next(self._work.steps_at(self._block.rollback), None))
 
     async def _execute(self, undo: Undo, key: str) -> dict[str, Any] | None:
+        """Execute an undo with its retries, at the next position. Return the record of its failure; None on success."""
         self.limit.begin_undo()
         call = UndoCall(self._attempt, self._branch, undo, key, self.limit.stopped)
         failure: dict[str, Any] | None = await within(undo.variables, call.perform())
@@ -153,6 +191,7 @@ class Rollback(BranchGroup):
         return failure
 
     def _question_after(self, undo: Undo, failure: dict[str, Any]) -> Question:
+        """Return the question about a failed undo. If the time limit has cut the undo off, also lift that limit."""
         if failure["type"] != Withdrawn.__name__:
             return questions.after_failure(undo.name, self._branch.position, failure)
         self.limit.lift()  # whoever answers wants the rollback to finish
@@ -162,21 +201,24 @@ class Rollback(BranchGroup):
         self._skipped.append(undo.name)
         self._attempt.claim.warn_once(f"the undo {undo.name} from position {undo.position} was skipped")
 
-    async def _ask(self, question: Question, is_over: Callable[[], bool] = lambda: False) -> str:
+    async def _ask(self, question: Question, is_resolved: Callable[[], bool] = lambda: False) -> str:
+        """Ask a person, and return ``retry`` or ``skip``. Once `is_resolved` returns True, the answer is ``retry``."""
         self.limit.stop()
-        answer = await UndoRequest(self._attempt, self._branch, question).ask(self._work, is_over)
+        answer = await UndoRequest(self._attempt, self._branch, question).ask(self._work, is_resolved)
         if answer == "skip":
             self._work.ignore_threads(self._block)
         return answer
 
-    # ------------------------------------------------- what they have to wait for
+    # ------------------------------------------------ waiting for unfinished work
 
     async def _await_body(self) -> None:
-        """Wait for the rollbacks inside the block, and for its steps and child runs."""
+        """Wait until the blocks nested in this block have closed, and its steps and child runs have ended."""
         attempt, block = self._attempt, self._block
+        # If the rollback has a later record, an earlier pass has already got past this point.
         is_new = after(self._branch.position) not in attempt.history.recorded
         if is_new:
-            await attempt.pass_boundary(self._branch, durable=True)  # so that the store has all that the block began
+            # Wait for the commit, so that the store has every request and child run that the block has started.
+            await attempt.pass_boundary(self._branch, durable=True)
             if self._is_code_halted:
                 self._withdraw_waits()
             if block.inner:
@@ -184,11 +226,15 @@ class Rollback(BranchGroup):
         await self._await_end_of(self._unfinished_in_body)
 
     def _unfinished_in_body(self) -> Work | None:
+        """Return a step or child run of the block's body that has not ended; None if all have."""
         step = next(self._work.steps_at(self._block.body), None)
         return step or next(iter(self._work.children_in(self._block)), None)
 
     def _withdraw_waits(self) -> None:
-        """Close the requests of halted code, and cancel its child runs."""
+        """Close the open requests in the block and cancel its child runs, which halted code cannot do itself.
+
+        The requests of nested rollbacks stay open.
+        """
         claim, write_buffer = self._attempt.claim, self._attempt.write_buffer
         for request in claim.state.requests:
             position = request.position or ""
@@ -199,29 +245,37 @@ class Rollback(BranchGroup):
             assert work.child is not None
             write_buffer.transact(partial(_cancel_child, work.child, cancel))
 
-    async def _await_end_of(self, find: Callable[[], Work | None]) -> None:
-        """Wait until `find` finds no work, or a person says to continue."""
-        while (question := await self._question_about(find)) is not None:
-            if await self._ask(question, lambda: find() is None) == "skip":
+    async def _await_end_of(self, find_work: Callable[[], Work | None]) -> None:
+        """Wait until `find_work` returns None, or a person answers ``skip``."""
+        while (question := await self._question_about(find_work)) is not None:
+            if await self._ask(question, lambda: find_work() is None) == "skip":
                 self._has_skipped_wait = True
                 return
 
-    async def _question_about(self, find: Callable[[], Work | None]) -> Question | None:
+    async def _question_about(self, find_work: Callable[[], Work | None]) -> Question | None:
+        """Wait for unfinished work, and return the question to ask if it outlasts the cleanup time; else None."""
         attempt = self._attempt
-        following = attempt.history.recorded.get(after(self._branch.position))
-        if following is not None:  # an earlier pass has waited
-            return questions.about_unfinished(SAGA, self.position, "earlier work") if following.is_attention else None
-        work = await self._work.wait_for(self._branch, find)
+        next_record = attempt.history.recorded.get(after(self._branch.position))
+        # An earlier pass has already waited here. If it went on to ask a person, return a placeholder question, so that
+        # the caller replays the recorded request.
+        if next_record is not None:
+            return questions.about_unfinished(SAGA, self.position, "earlier work") if next_record.is_attention else None
+        work = await self._work.wait_for(self._branch, find_work)
         return None if work is None else questions.about_unfinished(work.name, work.position, work.description)
 
 
 def _cancel_child(key: int, cancel: c.Cancel, transaction: Transaction) -> None:
+    """Cancel the child run with this row key, unless it has been deleted."""
     if transaction.state_if_any(key) is not None:
         transaction.apply(key, cancel)
 
 
 class _TimeLimit:
-    """A ``graceful_timeout_ms`` that the program has set. After a cancel, it cuts off the undo that exceeds it."""
+    """Cuts off an undo of a cancelled run when the run's own ``graceful_timeout_ms`` has passed.
+
+    The default cleanup time never cuts off an undo. The undos share one period, which begins with the first undo after
+    the cancel. A question to a person, or a wait for a step's limit, starts the period again.
+    """
 
     def __init__(self, attempt: Attempt, branch: Branch) -> None:
         self._attempt = attempt
@@ -231,28 +285,30 @@ class _TimeLimit:
         self._timer: Timer | None = None
 
     def begin_undo(self) -> None:
+        """Note that an undo is executing, and start the timer if it is not running yet."""
         self._is_in_undo = True
         self.start()
 
     def end_undo(self) -> None:
+        """Note that the undo has ended, and let the branch execute steps again if the undo was cut off."""
         self._is_in_undo = False
         self._branch.end_withdrawal()
 
     def start(self) -> None:
-        """Let the time count, if an undo of a cancelled run is under way."""
+        """Start the timer if the limit applies, the run is cancelling, and an undo is executing."""
         is_cancelling = self._attempt.claim.state.cancel == "cancelling"
         if self._applies and self._is_in_undo and is_cancelling and self._timer is None:
             self._expire_in(self._attempt.cancellation.clock.period_us)
 
     def stop(self) -> None:
-        """Let the next undo begin with the whole time."""
+        """Cancel the timer, so that the next `start` begins a full period."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
 
     @contextmanager
     def stopped(self) -> Iterator[None]:
-        """Count no time while the current undo waits for the limit of its step, and give it the whole time then."""
+        """Stop the timer while the current undo waits for the limit of its step, and begin a full period afterward."""
         self._is_in_undo = False
         self.stop()
         try:
@@ -261,7 +317,7 @@ class _TimeLimit:
             self.begin_undo()
 
     def lift(self) -> None:
-        """Give the remaining undos all the time that they need."""
+        """Remove the time limit for the rest of the rollback."""
         self._applies = False
 
     def _expire_in(self, delay_us: int) -> None:
@@ -269,13 +325,14 @@ class _TimeLimit:
         self._timer = clock.call_at(clock.now() + delay_us, self._cut_off)
 
     def _cut_off(self) -> None:
+        """Interrupt the current undo with `Withdrawn`, or try again later if that is not possible yet."""
         branch, wait = self._branch, self._branch.wait
         if branch.step is not None:
             branch.withdraw_step()
-        elif self._is_in_undo and wait is not None and wait.due_at and not wait.done():  # a retry delay
+        elif self._is_in_undo and wait is not None and wait.due_at and not wait.done():  # in a retry delay
             self._attempt.eviction.activate()
             self._attempt.scheduler.throw(wait, Withdrawn())
         elif self._attempt.claim.state.open_requests:
             self._expire_in(self._attempt.cancellation.clock.period_us + _RECHECK_US)
-        else:  # it waits for a commit or a thread
+        else:  # the rollback is waiting for a commit or a thread
             self._expire_in(_RECHECK_US)

@@ -1,7 +1,12 @@
-"""The `Saga` that the embedded engine gives to workflow code.
+"""The object that `ctx.saga()` returns: an async context manager with which workflow code registers undos.
 
-Entering a block and registering an undo do not suspend the code. Its end waits for a commit, but no outcome is
-delivered meanwhile. So no other branch can win a race between a block's last step and its end.
+A *block* is one ``async with ctx.saga()`` statement, and its *edges* are its start and its normal end. An *undo* is a
+compensating step, which runs in the block's *rollback* if the block does not complete. Both edges and each registration
+take a position and have a record, so a replay notices when a deploy has changed them. `supervisor.py` keeps the open
+blocks and starts their rollbacks.
+
+Entering a block and registering an undo normally do not suspend the code. The end of a block waits for a commit, but no
+outcome is delivered meanwhile. So no other branch can win a race between a block's last step and its end.
 """
 
 from __future__ import annotations
@@ -38,22 +43,27 @@ from osprotocol.errors import InvalidOptionError
 from osprotocol.workflow import StepDefinition, step_definition
 
 _ENDING = frozenset(("cancel", "timeout", "halt"))
-"""Under these holds, a block neither begins nor completes."""
+"""The holds of the start barrier that mean that the attempt is ending. Under them, no block starts or completes."""
 _ROLLBACK_FRAMES = 50
-"""More than it takes to start a rollback and wait for it."""
+"""An upper bound on the stack frames that it takes to start a rollback and wait for it."""
 
 
 class EmbeddedSaga(Saga):
-    """One use of ``async with ctx.saga()``, which the code has made at `call`."""
+    """One ``async with ctx.saga()`` block. `call_site` is where the code called `ctx.saga`, for error messages."""
 
     _branch: Branch
+    """The branch that entered the block."""
     _was_stopped: bool
+    """Whether the block was entered in the cleanup code of a stopped branch. That stop does not interrupt the block."""
     _has_yielded = False
+    """Whether the code has yielded to the event loop since it entered the block."""
     _late_cancel: asyncio.CancelledError | None = None
+    """A cancel that arrived while the end of the block was being committed. It is raised once the block has
+    completed."""
 
-    def __init__(self, attempt: Attempt, call: CallSite) -> None:
+    def __init__(self, attempt: Attempt, call_site: CallSite) -> None:
         self._attempt = attempt
-        self._call = call
+        self._call = call_site
         self._supervisor = supervisor_of(attempt)
         self._block: Block | None = None
 
@@ -62,11 +72,12 @@ class EmbeddedSaga(Saga):
     def __enter__(self) -> NoReturn:
         raise _misuse(self._call, "needs 'async with', not 'with'")
 
-    __exit__ = __enter__  # Python looks both up first
+    __exit__ = __enter__  # `with` looks up both methods before it calls `__enter__`
 
     async def __aenter__(self) -> Self:
         if self._block is not None:
             raise _misuse(self._call, "was entered twice; call ctx.saga() for each block")
+        # Fail before the block does any work, and not later when its rollback would overflow the stack.
         _check_stack(_ROLLBACK_FRAMES)
         branch = self._branch = self._calling_branch(self._call)
         self._was_stopped = branch.is_stopped and is_in_cleanup(frames_of_branch())
@@ -78,26 +89,33 @@ class EmbeddedSaga(Saga):
         return self
 
     def _claim_start(self, position: str) -> int:
-        """Replay or write the first record of the block, and return the number of its body."""
+        """Replay or write the block's first record, and return the branch number of the block's body."""
         attempt = self._attempt
         recorded = check_recorded(attempt, position, _Edge(STARTED))
         if recorded is not None:
             return int(decode(recorded.last.value)["branch"])
         if attempt.history.has_passed(position) and attempt.stop_if_unclaimed("it has a new ctx.saga() before that"):
-            raise Unwind  # before a record, over which repaired code would trip
-        number = attempt.history.saga_branch_at(position)
+            raise Unwind  # stop before writing a record, which corrected code would then fail to match
+        body_branch = attempt.history.saga_branch_at(position)
         attempt.write_buffer.require_format(SAGAS)
-        attempt.journal.record(c.Entry(STARTED, position, SAGA, value=encode({"branch": number})))
-        return number
+        attempt.journal.record(c.Entry(STARTED, position, SAGA, value=encode({"branch": body_branch})))
+        return body_branch
 
-    def _calling_branch(self, call: CallSite) -> Branch:
-        branch = self._attempt.enter(call)
+    def _calling_branch(self, call_site: CallSite) -> Branch:
+        """Return the branch that is calling the saga. Reject calls from code that `ctx.host` runs."""
+        branch = self._attempt.enter(call_site)
         if branch.task is None or host_of(branch.position):
-            raise _misuse(call, "has no fixed order in code that ctx.host runs; call it in the workflow, before that")
+            raise _misuse(
+                call_site, "has no fixed order in code that ctx.host runs; call it in the workflow, before that"
+            )
         return branch
 
     async def _let_ending_arrive(self) -> None:
-        """At an edge of the block that the journal lacks, first receive a cancel, stop or timeout that is due."""
+        """Before the block starts or completes, let the code receive a pending cancel, stop or timeout.
+
+        An edge does not normally suspend the code, so the code would otherwise run past these. An edge that the journal
+        already has is replayed without waiting.
+        """
         attempt, branch = self._attempt, self._branch
         position = after(branch.position)
         if position in attempt.history.recorded:
@@ -110,17 +128,19 @@ class EmbeddedSaga(Saga):
     # -------------------------------------------------------------- registering
 
     def undo(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> None:
-        call, block = called("saga.undo"), self._block
-        branch = self._calling_branch(call)
+        call_site, block = called("saga.undo"), self._block
+        branch = self._calling_branch(call_site)
         if block is None or not branch.prefix.startswith(block.body):
-            raise _misuse(call, "is outside the block of its saga; call it inside 'async with ctx.saga() as saga:'")
+            raise _misuse(
+                call_site, "is outside the block of its saga; call it inside 'async with ctx.saga() as saga:'"
+            )
         if isinstance(fn, partial):
             fn, args, kwargs = unpacked(fn, args, kwargs)
         if (problem := problem_with(fn, args, kwargs)) is not None:
-            raise _misuse(call, problem)
+            raise _misuse(call_site, problem)
         if (warning := self._attempt.local(Closures).warning_for(fn, block)) is not None:
             self._attempt.worker.running.warn_of_code(
-                self._attempt.claim, f"saga.undo at {location_of(call)}: {warning}"
+                self._attempt.claim, f"saga.undo at {location_of(call_site)}: {warning}"
             )
         definition = step_definition(fn)
         definition.result.check()
@@ -132,7 +152,10 @@ class EmbeddedSaga(Saga):
             block.undos.append(Undo(order, position, definition, copies, contextvars.copy_context()))
 
     def _claim_undo(self, registration: _Registration) -> int | None:
-        """Replay or write the record of an undo, and return its `order`; None if it comes too late."""
+        """Replay or write the registration of an undo, and return the undo's `order`.
+
+        None means that the rollback has already begun, so the undo will not run.
+        """
         attempt, position = self._attempt, registration.position
         recorded = check_recorded(attempt, position, registration)
         if recorded is not None:
@@ -153,10 +176,12 @@ class EmbeddedSaga(Saga):
     ) -> None:
         block = self._block
         if self._attempt.claim.is_over:
-            return  # the run only leaves this process
+            return  # the run is only being unloaded from this worker, so nothing rolls back
         is_own_task = block is not None and self._attempt.scheduler.branch_here() is self._branch
+        # asyncio closes an abandoned async generator at an unpredictable time, which a replay could not repeat.
+        # `Supervisor.close_leftovers` rolls the block back when the workflow's function ends.
         if isinstance(error, GeneratorExit) and not is_own_task:
-            return  # asyncio closes an abandoned generator, at no fixed point; see `close_leftovers`
+            return
         if block is None or not is_own_task or self._branch.prefix != block.body:
             raise _misuse(self._call, LEFT_OPEN)
         if error is not None:
@@ -164,22 +189,24 @@ class EmbeddedSaga(Saga):
             return
         try:
             await self._complete(block)
-        except (Exception, asyncio.CancelledError) as late:
-            await self._roll_back(block, late)
+        except (Exception, asyncio.CancelledError) as late_error:
+            await self._roll_back(block, late_error)
             raise
         if self._late_cancel is not None:
             raise self._late_cancel
 
     async def _complete(self, block: Block) -> None:
+        """Record the normal end of the block, and close it. If this raises, the caller rolls the block back."""
         attempt = self._attempt
-        attempt.enter(self._call)  # raises if the block has misused the context
+        attempt.enter(self._call)  # raises if code in the block has misused the context
         while not await self._claim_end(block):
+            # The store has a cancel. Free the position, so that the next iteration receives the cancel.
             self._branch.return_position()
         self._supervisor.complete(block)
         self._branch.leave_block()
 
     async def _claim_end(self, block: Block) -> bool:
-        """Replay or write the last record of the block. Return False instead if the store has a new cancel."""
+        """Replay or write the block's last record. Return False, and write nothing, if the store has a new cancel."""
         attempt = self._attempt
         await self._let_ending_arrive()
         position = self._branch.next_position()
@@ -194,21 +221,27 @@ class EmbeddedSaga(Saga):
         return True
 
     def _may_miss_cancel(self, block: Block) -> bool:
-        """Return whether a cancel that this worker has yet to hear of would make a difference to the block."""
+        """Return whether the block's end must check the store for a cancel that this worker has not seen yet.
+
+        Without the check, such a cancel would end the run with the block's work done and its undos never run. The check
+        costs a commit, so it is skipped if there are no undos, if the cancel is already known, and in a replay check.
+        """
         attempt = self._attempt
         if not block.undos or attempt.claim.state.cancel == "cancelling" or "check" in attempt.barrier.holds:
             return False
-        # A block that has awaited nothing has done nothing. Waiting would let others get ahead, unlike in a replay.
+        # A block that has awaited nothing has had no effect. If it waited for a commit, other runnable branches would
+        # get ahead of it, which would not happen in a replay.
         return self._has_yielded or attempt.scheduler.runnable == 1
 
     async def _record_unless_cancelled(self, entry: c.Entry) -> bool:
-        """Commit a record unless the store has a cancel by then, and return whether it was committed."""
+        """Commit `entry` unless the store has a cancel for the run by then. Return whether the entry was written."""
         claim, scheduler, branch = self._attempt.claim, self._attempt.scheduler, self._branch
-        verdicts: list[bool] = []
+        commit_results: list[bool] = []
 
         def record(transaction: Transaction) -> bool:
             if transaction.state(claim.key).cancel == "cancelling":
-                transaction.apply(claim.key, c.Activate(claim.epoch, claim.seen))  # so that the attempt gets that state
+                # Commit a change anyway, so that the attempt receives the state with the cancel.
+                transaction.apply(claim.key, c.Activate(claim.epoch, claim.seen))
                 return False
             claim.record_in(transaction, entry)
             return True
@@ -217,23 +250,24 @@ class EmbeddedSaga(Saga):
             if operation.error is not None:
                 claim.lose(operation.error)
                 return
-            verdicts.append(operation.result)
+            commit_results.append(operation.result)
             if branch.wait is not None:
                 scheduler.resolve(branch.wait)
 
+        # Deliver no outcome during the commit, so that no other branch overtakes the end of the block.
         with scheduler.outcomes_held():
             self._attempt.write_buffer.transact(record, on_committed)
-            while not verdicts:
+            while not commit_results:
                 try:
                     await scheduler.wait_on(branch, Wait())
                 except BranchStopped:
-                    continue  # its next operation finds that out
-                except asyncio.CancelledError as cancel:  # by `asyncio.timeout` or its like
+                    continue  # the branch notices the stop at its next operation
+                except asyncio.CancelledError as cancel:  # from `asyncio.timeout`, for example
                     self._late_cancel = cancel
-        return verdicts[0]
+        return commit_results[0]
 
     async def _roll_back(self, block: Block, error: BaseException) -> None:
-        """Run the undos. Then raise the run's cancel in place of the error, if that has arrived meanwhile."""
+        """Run the block's undos. If a cancel arrives meanwhile, raise it afterward in place of `error`."""
         self._branch.note_operation("ctx.saga")
         cancel = await self._supervisor.roll_back(block, self._cause_of(error)).join(self._branch)
         self._branch.leave_block()
@@ -242,6 +276,7 @@ class EmbeddedSaga(Saga):
             raise cancel
 
     def _cause_of(self, error: BaseException) -> Cause:
+        """Return the cause to record for the rollback that `error` starts."""
         if self._attempt.cancellation.is_delivered:
             return "cancel"
         is_stopped = isinstance(error, asyncio.CancelledError) and self._branch.is_cleaning_up
@@ -249,24 +284,34 @@ class EmbeddedSaga(Saga):
 
 
 async def _wait_at_edge(attempt: Attempt, branch: Branch) -> None:
-    """Wait at the edge's own position. A stop does not end a wait at a position that has an outcome."""
+    """Wait at the start barrier before a block starts or completes, without using up a position.
+
+    The branch moves to the edge's position for the wait. Its previous position may have a recorded outcome, and a stop
+    does not interrupt a wait at such a position.
+    """
     branch.next_position()
     await attempt.pass_boundary(branch, durable=False)
-    branch.return_position()  # not after a cancel: a replay would take the cleanup's first record for the edge
+    # Deliberately not in a `finally` block. After a cancel, the position must stay used, or a replay would mistake the
+    # first record of the cleanup for the edge.
+    branch.return_position()
 
 
 def _check_stack(frames: int) -> None:
-    """Raise `RecursionError` unless the stack has room for that many frames, which a rollback would need."""
+    """Raise `RecursionError` unless the stack has room for `frames` more frames."""
     if frames:
         _check_stack(frames - 1)
 
 
-def _misuse(call: CallSite, problem: str) -> InvalidOptionError:
-    return InvalidOptionError(f"{call[0]} at {location_of(call)}", problem)
+def _misuse(call_site: CallSite, problem: str) -> InvalidOptionError:
+    """Return the error for a wrong use of `ctx.saga` or `Saga.undo`, with the location of the call."""
+    return InvalidOptionError(f"{call_site[0]} at {location_of(call_site)}", problem)
 
 
 class _Edge(OperationCall):
-    """The beginning or the normal end of a block, by the `type` of its record."""
+    """The start or the normal end of a block, as a call that can be compared with the record at its position.
+
+    `type` is the type of the expected event: `STARTED` or `COMPLETED`.
+    """
 
     def __init__(self, type: str) -> None:
         super().__init__(SAGA, SAGA)
@@ -284,7 +329,7 @@ class _Edge(OperationCall):
 
 
 class _Registration(DescribedStep):
-    """A call of `Saga.undo`. It is compared with its record as a step is."""
+    """A call of `Saga.undo`. It is compared with its record like a step, and must also belong to the same block."""
 
     def __init__(
         self, attempt: Attempt, position: str, definition: StepDefinition, arguments: Arguments, block: Block
@@ -294,6 +339,7 @@ class _Registration(DescribedStep):
         self._value = encode({"saga": block.position})
 
     def entry(self) -> c.Entry:
+        """Return the journal entry that records the registration."""
         self.complete()
         digest = with_details(self.digest, CallDetails(self.names))
         return c.Entry(UNDO_REGISTERED, self.position, self.name, digest, value=self._value)

@@ -1,9 +1,12 @@
-"""`Supervisor`: the open blocks of an attempt.
+"""Tracks the open saga blocks of an attempt, and makes sure that they roll back however the attempt ends.
 
-Usually the code leaves a block, and that starts its rollback. But a timeout ends an attempt wherever its code is, and
-so does the end of the time for cleanup. With an open block, these *halt* the attempt first: its code starts nothing
-more, and all blocks roll back, the inner ones first. The same happens if a deploy has changed the code of a block that
-was rolling back; see `abandoned.py`.
+Usually an exception leaves an ``async with ctx.saga()`` block, and that starts its rollback. But the run's timeout ends
+an attempt wherever its code is, and so does the end of the cleanup time after a cancel. If a block is open then, the
+supervisor first *halts* the attempt: the code's steps are stopped, the code starts nothing more, and all open blocks
+roll back, inner blocks first. Only then does the attempt end.
+
+The attempt is also halted if a deploy has changed a block that was already rolling back. Such a block is *abandoned*:
+its rollback finishes without its code (see `abandoned.py`).
 """
 
 from __future__ import annotations
@@ -26,10 +29,11 @@ from osprotocol._values.json import decode
 from osprotocol.errors import InvalidOptionError
 
 LEFT_OPEN = "was not left by the code that entered it; use 'async with', and do not yield to a loop from its block"
+"""The end of the error message for a block that was not left properly, such as a block in an unfinished generator."""
 
 
 def supervisor_of(attempt: Attempt) -> Supervisor:
-    """Return the supervisor of an attempt, which has none until it needs one."""
+    """Return the attempt's supervisor, and create it on first use."""
     if isinstance(attempt.sagas, Supervisor):
         return attempt.sagas
     supervisor = Supervisor(attempt)
@@ -38,23 +42,29 @@ def supervisor_of(attempt: Attempt) -> Supervisor:
 
 
 class Supervisor:
-    """Implements `Sagas`.
+    """The open blocks and the rollbacks of one attempt. `Attempt` calls it through the `Sagas` protocol.
 
     Attributes:
-        new_orders: for the undos that this pass records, which follow those in the history.
+        new_orders: yields `Undo.order` for the undos that this pass registers for the first time. A replayed undo uses
+            the number of its event, so these numbers start after the newest event.
     """
 
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
         self._blocks: dict[str, Block] = {}
+        """The open blocks by position, in the order in which they were entered."""
         self._rollbacks: dict[str, Rollback] = {}
+        """The rollbacks under way, by the position of their block. After a halt, finished rollbacks stay here too."""
         self._work = UnfinishedWork(attempt)
         self._abandoned = AbandonedBlocks(attempt, self._blocks)
         self._stored_phase = attempt.claim.state.saga
+        """The value of `RunState.saga` that the store has, or was last sent."""
         self._has_seen_cancel = False
         self._cleanup_since: int | None = None
+        """When the cleanup time of a cancelled run began to count; None while it is not counting."""
         self._alarm: Timer | None = None
         self._halted_by: Cause | None = None
+        """Why the attempt was halted; None if it was not. The cause ``error`` means that a block was abandoned."""
         self.new_orders = itertools.count(attempt.claim.state.event + 1)
 
     # ------------------------------------------------------------------- blocks
@@ -71,6 +81,7 @@ class Supervisor:
         return next((self._blocks[group] for group in groups_around(position) if group in self._blocks), None)
 
     def is_being_undone(self, position: str) -> bool:
+        """Return whether a block around `position` has begun to roll back, in this pass or an earlier one."""
         for group in groups_around(position):
             block = self._blocks.get(group)
             is_recorded = block is not None and f"{block.rollback}1" in self._attempt.history.recorded
@@ -78,22 +89,22 @@ class Supervisor:
                 return True
         return False
 
-    def open(self, position: str, branch: int) -> Block:
-        """Note that the code enters a block."""
-        block = self._blocks[position] = Block(position, branch, self._block_around(position))
+    def open(self, position: str, body_branch: int) -> Block:
+        """Register and return the block that the code enters at `position`, whose body has the number `body_branch`."""
+        block = self._blocks[position] = Block(position, body_branch, self._block_around(position))
         if block.outer is not None:
             block.outer.inner.add(position)
         self._store_phase()
         return block
 
     def complete(self, block: Block) -> None:
-        """Note that a block has ended normally. The one around it takes over its undos."""
+        """Close a block that has ended normally. The block around it, if there is one, takes over its undos."""
         if block.outer is not None:
             block.outer.undos.extend(block.undos)
         self._close(block)
 
     def roll_back(self, block: Block, cause: Cause) -> Rollback:
-        """Start the rollback of a block, unless a halt has."""
+        """Start and return the block's rollback. If a halt has already started the rollback, return that one."""
         if block.position not in self._rollbacks:
             self._rollbacks[block.position] = Rollback(
                 self._attempt, block, cause, self._work, self._close, is_abandoned=block in self._abandoned
@@ -102,14 +113,18 @@ class Supervisor:
         return self._rollbacks[block.position]
 
     async def close_leftovers(self, root: Branch) -> None:
-        """Roll back the blocks that the workflow's function has left open, and fail the attempt."""
+        """Roll back the blocks that are still open after the workflow's function has ended, innermost first.
+
+        An open block is recorded as a misuse of the context, which fails the attempt.
+        """
         while self._blocks:
             self._attempt.diagnostics.record(InvalidOptionError("ctx.saga", LEFT_OPEN))
             await self.roll_back(next(reversed(self._blocks.values())), "error").join(root)
 
     def _close(self, block: Block) -> None:
+        """Forget a block that has completed or rolled back."""
         del self._blocks[block.position]
-        if self._halted_by is None:  # halted code may still reach the end of its block
+        if self._halted_by is None:
             self._rollbacks.pop(block.position, None)
         if block.outer is not None:
             block.outer.inner.remove(block.position)
@@ -117,7 +132,10 @@ class Supervisor:
         self._stop_cleanup_clock()
 
     def _store_phase(self) -> None:
-        """Tell the store whether undos are owed or running. A replay passes through phases that are long over."""
+        """Update `RunState.saga`, which says whether a block is open or rolling back.
+
+        Nothing is sent during a replay, which passes through phases that are long over.
+        """
         attempt = self._attempt
         phase = None
         if self._blocks:
@@ -129,7 +147,7 @@ class Supervisor:
     # ------------------------------------------------------------------ halting
 
     def halt(self, cause: Cause) -> None:
-        """Stop the code's steps, and let it start nothing more. `advance` then rolls its blocks back."""
+        """Stop the code's running steps, and let only rollbacks start anything. `advance` then starts the rollbacks."""
         if self._halted_by is not None:
             return
         attempt = self._attempt
@@ -140,6 +158,11 @@ class Supervisor:
         attempt.stop_steps(branch for branch in branches if branch.step is not None and not branch.rolls_back)
 
     def replay_halt(self) -> bool:
+        """Replay the next record if it belongs to a halt, so that no code will reach it. Return whether it was handled.
+
+        A record in the body of an abandoned block is skipped. The start of a rollback after a timeout, or after the end
+        of the cleanup time, halts this pass too, once the code has registered all undos of that block.
+        """
         attempt, expected = self._attempt, self._attempt.cursor.expected
         if expected is None:
             return False
@@ -159,12 +182,18 @@ class Supervisor:
         return True
 
     def can_abandon(self, position: str) -> bool:
+        """Return whether a mismatch at `position` is in a block whose recorded rollback can finish without its code."""
         if self._abandoned.covers(position):
             return True
         blocks = self._abandoned.find_around(position)
         return bool(blocks) and blocks[-1].position not in self._rollbacks
 
     def abandon_around(self, position: str) -> bool:
+        """Halt the attempt and abandon the blocks around `position`. Call this only if `can_abandon` is true.
+
+        Returns:
+            False, with nothing changed, if another worker has the code that began the rollback; otherwise True.
+        """
         if self._abandoned.covers(position):
             return True
         blocks = self._abandoned.find_around(position)
@@ -189,31 +218,36 @@ class Supervisor:
 
     def _advance_halt(self) -> bool:
         attempt = self._attempt
-        # A replay delivers the recorded outcomes first, and the code may register further undos then.
+        # Deliver the queued outcomes first, as a replay would. The code may register further undos when it gets them.
         if self._halted_by is None or attempt.scheduler.deliveries:
             return False
         if not self._blocks:
             self._end_halted()
             return True
-        waiting = [block for position, block in self._blocks.items() if position not in self._rollbacks]
-        for block in reversed(waiting):
+        blocks_to_roll_back = [block for position, block in self._blocks.items() if position not in self._rollbacks]
+        for block in reversed(blocks_to_roll_back):
             attempt.eviction.activate()
             if self._halted_by in HALTING_CAUSES:
                 attempt.journal.record(self.roll_back(block, self._halted_by).first_record())
             else:
                 self._abandon(block)
-        return bool(waiting)
+        return bool(blocks_to_roll_back)
 
     def _end_halted(self) -> None:
+        """End the halted attempt: as out of time, or with an error if blocks were abandoned."""
         if self._halted_by in HALTING_CAUSES:
             self._attempt.worker.end_halted(self._attempt)
         else:
             self._attempt.worker.fail_attempt(self._attempt, self._abandoned.failure())
 
-    # --------------------------------------------------------- time for cleanup
+    # ------------------------------------------------------------- cleanup time
 
     def _watch_cancel(self) -> None:
-        """Keep the time of a cancelled run. The store has no deadline, since that would end the run without undos."""
+        """Enforce the cleanup time of a cancelled run, by halting code that stays in a block for too long.
+
+        While a block is open, the store has no deadline for the cancel, because that would end the run without its
+        undos. The time starts again after each rollback and each wait for a request.
+        """
         attempt = self._attempt
         if not self._has_seen_cancel:
             self._has_seen_cancel = True

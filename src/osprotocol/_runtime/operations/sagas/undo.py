@@ -1,4 +1,9 @@
-"""Executes one undo as a step. Its registration was compared with the journal, so the step is not compared again."""
+"""Executes one undo (a saga's compensating step) during a rollback.
+
+An undo is executed like any step, with retries, timeouts and checkpoints, but there are three differences. It is not
+compared with the journal, because its registration already was. It never reuses the outcome of another call. And its
+failure is returned instead of raised, so that `rollback.py` can ask a person what to do.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,16 @@ from osprotocol._values.json import decode, encode
 
 
 class UndoCall(StepCall):
-    """An undo at the next position of a rollback. It keeps its `key` there, and reuses no other call's outcome."""
+    """One execution of an undo, including its retries, at the next position of a rollback.
+
+    Args:
+        attempt: the attempt that executes the rollback.
+        branch: the rollback's branch.
+        undo: the registered undo.
+        key: the idempotency key. It derives from the registration, and not from this position, so it stays the same
+            when a person has the undo executed again.
+        stop_time_limit: returns a context manager in which the rollback's time limit does not count.
+    """
 
     __slots__ = ("_failure", "_stop_time_limit")
 
@@ -43,7 +57,9 @@ class UndoCall(StepCall):
         self._failure: dict[str, Any] | None = None
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
-        if type == "step.failed" and self.branch.task is asyncio.current_task():  # and not an abandoned thread's
+        """Return a journal entry for this call. If it records the final failure, also keep that for `perform`."""
+        # The task check ignores the late failure of a thread that an earlier try has left running.
+        if type == "step.failed" and self.branch.task is asyncio.current_task():
             self._failure = decode(value)
         return super().entry(type, value, started_at)
 
@@ -51,11 +67,12 @@ class UndoCall(StepCall):
         return self._stop_time_limit()
 
     def _take_key(self, recorded: Recorded | None) -> None:
+        """Keep the given key, unless an earlier pass has recorded a key for this execution."""
         if recorded is not None:
-            self.key = recorded.key or self.key  # with `transaction=`, that of its receipt
+            self.key = recorded.key or self.key  # with `transaction=`, the key of the step's receipt
 
     async def perform(self) -> dict[str, Any] | None:
-        """Replay or execute it. Return the record of its failure; None if it has finished."""
+        """Replay or execute the undo. Return the record of its failure; None if it succeeded."""
         attempt = self.attempt
         recorded = attempt.history.recorded.get(self.position)
         attempt.cursor.claim(self.position)
@@ -65,7 +82,7 @@ class UndoCall(StepCall):
         try:
             await self._execute(recorded)
         except Exception as error:  # noqa: BLE001 - a person decides about any failure
-            if self._failure is None:  # it was between its tries, or could not begin
+            if self._failure is None:  # the error came between tries or before the first, so it has no record yet
                 await self._record_failure(error)
         except (Unwind, asyncio.CancelledError, GeneratorExit):
             raise
@@ -74,6 +91,7 @@ class UndoCall(StepCall):
         return self._failure
 
     async def _execute(self, begun: Recorded | None) -> None:
+        """Run the undo's tries. `begun` is its unfinished record from an earlier pass, if there is one."""
         self.prepare_records(begun)
         self.label(begun)
         earlier = EarlierWork() if begun is None else await reuse_earlier_work(self, begun)
@@ -87,6 +105,7 @@ class UndoCall(StepCall):
             self.end_execution(originals)
 
     async def _record_failure(self, error: Exception) -> None:
+        """Record a failure that the step's own tries have not recorded."""
         attempt = self.attempt
         await attempt.pass_boundary(self.branch, durable=False)
         entry = self.entry("step.failed", encode(record_of_failure(self, error, 1)), attempt.worker.clock.now())

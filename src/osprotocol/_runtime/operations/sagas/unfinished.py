@@ -1,4 +1,10 @@
-"""The work of a block that may still have an effect. An undo that began earlier would find nothing to undo."""
+"""Finds the steps and child runs of a saga block that are still running, so that its rollback can wait for them.
+
+An undo that ran earlier would find nothing to undo, and the work could then still have its effect. Three kinds of work
+can outlast a block's code: child runs, the steps of *halted* code (see `supervisor.py`), and *abandoned threads*. Such
+a thread still executes a step that has timed out or was cancelled, because Python cannot stop a thread. The journal
+lists these threads, including those of child runs and of other workers.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +22,14 @@ from osprotocol._values.json import decode
 
 
 class Work(NamedTuple):
-    """A step or child run that has not ended. `child` is the row key of the latter."""
+    """A step or child run that has not ended.
+
+    Attributes:
+        name: the step's name; ``ctx.run`` for a child run.
+        position: its position in this run. For a thread of a child run, the position of that child run.
+        description: the words for it in a request's prompt.
+        child: the row key of the child run; None for a step.
+    """
 
     name: str
     position: str
@@ -25,50 +38,56 @@ class Work(NamedTuple):
 
 
 class UnfinishedWork:
-    """Finds such work for the blocks of an attempt, and lets their rollbacks wait for it."""
+    """Finds the unfinished work in the blocks of one attempt, and suspends rollbacks until that work has ended."""
 
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
         self._ignored_threads: set[str] = set()
+        """The ids of the abandoned threads that no rollback waits for, because a person has answered ``skip``."""
         self._child_by_key: dict[int, Work] = {}
         self._children_by_group: dict[str, list[Work]] = {}
+        """A cache of the unfinished child runs, under the position of each group or block that contains them."""
         self._child_events = -1
+        """How many starts and ends of child runs the journal had when that cache was filled."""
         self._conditions: dict[Wait, Callable[[], bool]] = {}
+        """For each suspended rollback's wait, the condition under which `resume_waiting` resolves it."""
 
     # ------------------------------------------------------------------ finding
 
     def ignore_threads(self, block: Block) -> None:
-        """Stop waiting for the threads that a block and its undos have left so far."""
+        """Stop waiting for the threads that a block and its undos have abandoned so far."""
         threads = self._attempt.history.abandoned_threads.items()
-        self._ignored_threads.update(thread for thread, event in threads if _is_at(event, f"{block.position}."))
+        self._ignored_threads.update(thread_id for thread_id, event in threads if _is_at(event, f"{block.position}."))
 
     def steps_at(self, prefix: str) -> Iterator[Work]:
-        """Yield the steps whose code still executes, and whose positions begin with a prefix."""
+        """Yield the steps that are still executing at positions that start with `prefix`."""
         attempt = self._attempt
-        if attempt.barrier.is_halted:  # otherwise, the code has awaited them before it left its block
+        if attempt.barrier.is_halted:  # code that is not halted has awaited its steps before leaving the block
             for step in attempt.worker.running.of(attempt.claim.key):
                 if step.position.startswith(prefix):
                     yield Work(step.name, step.position, f"step {step.name!r}")
-        for thread, event in attempt.history.abandoned_threads.items():
-            if thread in self._ignored_threads or not _is_at(event, prefix):
+        for thread_id, event in attempt.history.abandoned_threads.items():
+            if thread_id in self._ignored_threads or not _is_at(event, prefix):
                 continue
             fields = decode(event.value)
             if self._is_alive(fields["worker"]):
                 yield Work(fields["step"], event.name or "", f"step {fields['step']!r}")
 
-    def _is_alive(self, worker: int) -> bool:
+    def _is_alive(self, worker_key: int) -> bool:
         attempt = self._attempt
-        if worker == attempt.worker.key:
+        if worker_key == attempt.worker.key:
             return True
         return any(
-            row[0] == worker for row in attempt.journal.read(attempt.worker.store.loop_reader.rows, "living_workers")
+            row[0] == worker_key
+            for row in attempt.journal.read(attempt.worker.store.loop_reader.rows, "living_workers")
         )
 
     def children_in(self, block: Block) -> list[Work]:
-        """Return the unfinished child runs of a block."""
+        """Return the child runs that the block's body has started and that have not ended."""
         state, counts = self._attempt.claim.state, self._attempt.history.counts
         if not (state.children_moving or state.children_waiting):
             return []
+        # Query the store again only after a child run has started or ended.
         child_events = counts["child.started"] + counts["child.ended"]
         if child_events != self._child_events:
             self._child_events = child_events
@@ -77,14 +96,16 @@ class UnfinishedWork:
         return [child for child in children if child.position.startswith(block.body)]
 
     def _read_children(self) -> None:
+        """Fill `_children_by_group` from the store."""
         reader = self._attempt.worker.store.loop_reader
         self._children_by_group = {}
         for (key,) in reader.rows("children", (self._attempt.claim.key,)):
             if key not in self._child_by_key:
                 child = reader.load(key)
                 if child is None:
-                    continue  # it has ended, and was deleted at once
-                # Without its id or workflow: whoever may read this run's requests may not see that run.
+                    continue  # the child run has just ended and was deleted
+                # The description omits the child's id and workflow, because a person who may read this run's requests
+                # may not be allowed to see the child run.
                 position = child.position or ""
                 self._child_by_key[key] = Work("ctx.run", position, f"the child run at position {position}", key)
             work = self._child_by_key[key]
@@ -93,49 +114,68 @@ class UnfinishedWork:
 
     # ------------------------------------------------------------------ waiting
 
-    async def wait_for(self, branch: Branch, find: Callable[[], Work | None]) -> Work | None:
-        """Wait until `find` finds nothing. Return what it still finds after the cleanup time."""
+    async def wait_for(self, branch: Branch, find_work: Callable[[], Work | None]) -> Work | None:
+        """Wait until `find_work` returns None, or the run's cleanup time has passed.
+
+        A child run that is making progress by itself gets further periods of that time.
+
+        Returns:
+            The work that is still unfinished; None if all of it has ended.
+        """
         is_overdue = False
         while True:
-            await self._attempt.pass_boundary(branch, durable=True)  # a step that has just ended may have left a thread
-            work = find()
+            # A step that has just ended may have abandoned a thread, which the history shows only after the commit.
+            await self._attempt.pass_boundary(branch, durable=True)
+            work = find_work()
             if work is None or (is_overdue and not self._is_cleaning_up(work)):
                 return work
-            is_overdue = not await self._wait_one_period(branch, lambda: find() is None, is_step=work.child is None)
+            is_overdue = not await self._wait_one_period(
+                branch, lambda: find_work() is None, is_step=work.child is None
+            )
 
     def _is_cleaning_up(self, work: Work) -> bool:
-        """Return whether it is a child run that gets on by itself, and may take longer than the default time."""
+        """Return whether `work` is a child run that is making progress by itself, so that the wait should continue.
+
+        That applies only under the default cleanup time. The child must have no open request, and must be claimed by a
+        worker or have an open saga.
+        """
         attempt = self._attempt
         if work.child is None or attempt.cancellation.clock.is_set_by_program:
             return False
         child = attempt.journal.read(attempt.worker.store.loop_reader.load, work.child)
         if child is None or child.is_final:
-            return True  # the news is on its way
+            return True  # the child has ended, and this attempt is about to be notified
         return not child.open_requests and (child.owner is not None or child.saga is not None)
 
     async def _wait_one_period(self, branch: Branch, has_ended: Callable[[], bool], *, is_step: bool) -> bool:
-        """Return whether the work has ended in that time."""
+        """Wait until `has_ended` returns True, for at most the run's cleanup time. Return whether the work has ended.
+
+        `is_step` says that the work is a step, and not a child run.
+        """
         attempt, wait = self._attempt, Wait()
         period_us = attempt.cancellation.clock.period_us
-        until = attempt.worker.clock.now() + period_us
-        attempt.outcome_queue.add_timer(until, attempt.claim.state.paused_us, attempt.claim.seen + 1, branch, wait)
-        with ExitStack() as afterward:
-            afterward.enter_context(attempt.eviction.pinned())  # the next pass would begin the period again
-            if is_step:  # a virtual clock stands still while the attempt is busy
-                afterward.callback(attempt.scheduler.expect(is_busy=True, for_outcome=False))
+        ends_at = attempt.worker.clock.now() + period_us
+        attempt.outcome_queue.add_timer(ends_at, attempt.claim.state.paused_us, attempt.claim.seen + 1, branch, wait)
+        with ExitStack() as stack:
+            # The timer is not in the journal, so a parked run would start the period again in its next pass.
+            stack.enter_context(attempt.eviction.pinned())
+            # A step takes real time. Count the attempt as busy, which keeps the virtual clock of a test from advancing,
+            # and measure the period with the event loop's timer.
+            if is_step:
+                stack.callback(attempt.scheduler.expect(is_busy=True, for_outcome=False))
                 timer = attempt.worker.loop.call_later(period_us / US_PER_S, attempt.scheduler.resolve, wait)
-                afterward.callback(timer.cancel)
+                stack.callback(timer.cancel)
             await self.wait_until(branch, has_ended, wait)
         return has_ended()
 
     async def wait_until(self, branch: Branch, condition: Callable[[], bool], wait: Wait) -> None:
-        """Suspend a branch until a condition holds, or something else resolves its wait."""
+        """Suspend a branch until `condition` returns True, or something else resolves `wait`."""
         with self.resolving(wait, condition):
             await self._attempt.scheduler.wait_on(branch, wait)
 
     @contextmanager
     def resolving(self, wait: Wait, condition: Callable[[], bool]) -> Iterator[None]:
-        """During this block, resolve a wait with None as soon as a condition holds."""
+        """Inside this context manager, let `resume_waiting` resolve `wait` with None once `condition` returns True."""
         self._conditions[wait] = condition
         try:
             yield
@@ -143,7 +183,10 @@ class UnfinishedWork:
             del self._conditions[wait]
 
     def resume_waiting(self) -> bool:
-        """Resume the branches whose conditions hold, and return whether there were any."""
+        """Resume the branches whose conditions hold, and return whether there were any.
+
+        The supervisor calls this whenever all branches are suspended.
+        """
         ready = [wait for wait, condition in self._conditions.items() if not wait.done() and condition()]
         for wait in ready:
             self._attempt.eviction.activate()
@@ -151,5 +194,6 @@ class UnfinishedWork:
         return bool(ready)
 
 
-def _is_at(abandoned: Event, prefix: str) -> bool:
-    return (abandoned.name or "").startswith(prefix)
+def _is_at(thread_event: Event, prefix: str) -> bool:
+    """Return whether the position of an abandoned thread, which is the name of its event, starts with `prefix`."""
+    return (thread_event.name or "").startswith(prefix)
