@@ -1,4 +1,17 @@
-"""Inspects what a step receives besides the data in its arguments: its object, its closure, and live objects."""
+"""Inspects what a step receives besides the data in its arguments: its ``self``, its closure and live objects.
+
+``ctx.step(lambda: send(user))`` has no arguments, so only the closure tells one call from another. `CapturedState`
+walks such values without changing them, and collects *facts*, which are mostly pairs of a path and a description.
+`identity.py` digests the facts, and a retry compares the digests. Journals store them, so the facts for a given value
+must not change.
+
+A *live* value is one that is not data: a callable, an iterator, or an object such as a client. A value is *named* if a
+variable outside the run holds it; see `scope.py`. The kind ``record`` means a model or dataclass here.
+
+If the walk misses what distinguishes two calls, a retry may give one call the other's result. So whatever it cannot
+read sets a flag, which can make the retry ask a person. If it includes something that changes by itself, such as a
+counter, the retry asks needlessly, or executes a call again that has moved to another position.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +38,18 @@ from osprotocol._values.inspection.streams import is_single_use, unread_content
 from osprotocol.workflow import Workflow
 
 _PARTS, _FEW_PARTS, _PARTS_PER_PASS = 50_000, 2_000, 200_000
-"""Limits on the parts of objects and closures read for one call; lower once a pass has read many, as in a loop."""
+"""One call may read `_PARTS` items and attributes, or `_FEW_PARTS` once its pass has read `_PARTS_PER_PASS` in all.
+
+The lower limit keeps a loop over large objects fast.
+"""
 _MAX_DEPTH = 16
+"""How deeply live values may be nested. Anything deeper counts as unknown."""
 TOPIC = "__osp_topic__"
-"""An attribute of the function of an adapter's step: its topic, which its arguments do not show; see `Topic`."""
+"""The attribute in which an agent adapter puts a `Topic` on a step's function: a digest of the prompt, which the step's
+arguments do not show."""
 BLURRED = "?"
-"""The prefix of a topic that omits dates and times, so that the same topic at another position may be another step."""
+"""The prefix of a topic from which dates or times were removed. Two prompts may then have the same topic, so at another
+position it does not prove the same step."""
 _SERVICE_LIBRARIES = (
     "asyncio",
     "concurrent",
@@ -41,39 +60,43 @@ _SERVICE_LIBRARIES = (
     "threading",
     "unittest",
 )
-"""Libraries whose objects have state and no content."""
+"""Libraries whose objects, such as locks and queues, have only changing state. Their insides are never read."""
 
 
 class CapturedState:
-    """The visible facts about a step's function and its live objects, grouped by what a difference would prove.
+    """The facts about a step's function and its live objects, grouped by what a difference would prove.
+
+    The first seven attributes are the groups. They must have the same names as the fields of `IdentityDigests`.
 
     Args:
-        scope: of the workflow.
-        moved: packages to read as if they were installed although they are not, or the reverse.
+        scope: the variables that exist outside the workflow's runs.
+        moved: the packages to treat as installed although they are not, or the reverse.
         is_portable: leave out what depends on the version of Python or of a library. Release 0.2.0 did not.
 
     Attributes:
         text: the code of a lambda, or the topic of an adapter's step. A different text is a different step.
         kinds: the names of functions, and the types of data. A deploy may have renamed them.
-        names: of the variables outside the run that hold an object. Another process may have other variables.
-        held: the data in a closure, or in the record that a method is bound to.
-        attributes: those of other objects, and their classes, which may be their identity or their state.
-        state: what may change although the call is the same: attributes of named objects, and where code is defined.
+        names: the names of the named values. Another process may have other variables.
+        held: the data in a closure, or in the model or dataclass that a method is bound to.
+        attributes: the classes and attributes of other objects. An attribute may be an id or just a counter.
+        state: what may change although the call is the same: the attributes of named objects, context variables, and
+            where code is defined.
         private: the private data of library objects, such as the headers of a mail or the pool of a client.
-        hiding: the objects that `private` describes.
-        iterators: those without a name that can be read only once.
-        watched: the data and in-memory streams that are not copied for the step, each with its content.
-        mutable: the objects without a name whose content was read.
-        objects: the live objects without a name.
-        packages: those for which it has mattered whether they are installed.
-        legacy_groups: the groups of facts in which `is_portable` makes a difference.
-        foreign: the groups with facts that an upgrade of a library may change.
-        lambda_code: of the step itself, if that is a lambda.
-        has_bytecode: the source of a lambda was not read.
-        is_private_cut: `private` omits a part of the objects that it describes.
-        is_opaque: a part cannot be seen, such as a lock or the inside of a library's client.
-        is_unknown: a part that decides the result cannot be seen, such as the items of an iterator.
-        is_cut: reading stopped early, so the facts depend on where it stopped.
+        hiding: the library objects that `private` describes.
+        iterators: the unnamed iterators that can be read only once.
+        watched: the data and in-memory streams that the step gets without a copy, as (value, its content as JSON). The
+            runtime warns if the step changes them.
+        mutable: the unnamed values whose content was read, and that someone could change.
+        objects: the unnamed live objects.
+        packages: the packages for which the facts depend on whether they are installed.
+        legacy_groups: the names of the groups for which release 0.2.0 collected other facts.
+        foreign: the names of the groups with facts that an upgrade of a library may change.
+        lambda_code: the code of the step's own function, if that is a lambda.
+        has_bytecode: whether a lambda was described by its bytecode, and not by its source.
+        is_private_cut: whether `private` omits a part of the objects that it describes.
+        is_opaque: whether a part cannot be read, such as a lock or the inside of a library's client.
+        is_unknown: whether a part that decides the result cannot be read, such as the items of an iterator.
+        is_cut: whether reading stopped early, so that the facts depend on where it stopped.
     """
 
     def __init__(self, scope: Scope, moved: frozenset[str] = frozenset(), *, is_portable: bool = True) -> None:
@@ -99,19 +122,27 @@ class CapturedState:
         self._parts_left: float = _PARTS if scope.parts_read < _PARTS_PER_PASS else _FEW_PARTS
 
     def add(self, function: Any, arguments: Content | None) -> None:
-        """Inspect a function, and the live objects in its arguments."""
-        allowed = self._parts_left
+        """Collect the facts about a function and about the live values in its arguments. Either may be None.
+
+        An error sets `is_cut` and is not raised, because the step can run all the same.
+        """
+        parts_allowed = self._parts_left
         try:
             if function is not None:
                 self._value(function, None, self.held, 0)
             if arguments is not None:
                 self._rest_of(arguments, self.held, 0)
-        except Exception:  # noqa: BLE001 - it is too large, a thread is changing it, or its code raises
+        # A value may be too large, a thread may be changing it, or its own code may raise.
+        except Exception:  # noqa: BLE001
             self.is_cut, self._parts_left = True, 0
-        self._scope.parts_read += allowed - self._parts_left
+        self._scope.parts_read += parts_allowed - self._parts_left
 
     def add_variables(self, variables: list[tuple[str, Any]], run_id: str) -> None:
-        """Inspect the context variables that the workflow has set, except those that name its run or trace it."""
+        """Add the context variables that the workflow has set to `state`.
+
+        Two sorts are left out, because they differ in every retry: objects of libraries, such as a tracing span, and
+        values that contain the run's id.
+        """
         for name, value in variables:
             cls = type(value)
             if cls.__module__ == "builtins" or kind_of(value) == "atom" or not self._is_library(cls.__module__):
@@ -123,78 +154,107 @@ class CapturedState:
                 self.state += [] if run_id in facts else [(name, facts)]
 
     def _is_library(self, module: str) -> bool:
+        """Return whether to treat a module as a library, and note its package if a deploy could change the answer."""
         package = package_of(module)
         if package != self._scope.package and not self._scope.is_infrastructure(module):
             self.packages.add(package)
         return self._scope.is_library(module) != (package in self._moved)
 
     def _group_of(self, facts: list[Any]) -> str:
+        """Return the name of the group that a list of facts is."""
         return next(name for name in ("text", "kinds", "held", "attributes") if getattr(self, name) is facts)
 
-    def _value(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
+    def _value(self, value: Any, path: Path, group: list[Any], depth: int) -> None:
+        """Collect the facts about any value.
+
+        Args:
+            value: the value.
+            path: how the value is reached from the step's function or arguments; None for the function itself.
+            group: where facts about data go: `held`, or `attributes` once the walk is inside a live object. Facts about
+                types and function names go to `kinds` in the first case, and stay in `attributes` in the second.
+            depth: how deeply the value is nested.
+        """
         kind = kind_of(value)
+        # Atoms and tuples are immutable, so their content identifies them, whichever variable holds them.
         name = None if kind == "atom" or type(value) is tuple else self._scope.name_of(value, self._is_library)
         if name is not None and kind != "callable":
             self.names.append((path, name))
             if kind in ("record", "object"):
                 self._state_of(value, path)
         elif kind not in LIVE:
-            self._data(value, path, into, depth)
+            self._data(value, path, group, depth)
         elif id(value) in self._seen or depth > _MAX_DEPTH:
             self.is_unknown |= depth > _MAX_DEPTH
         elif kind == "callable":
-            self._callable(value, path, name, into, depth + 1)
+            self._callable(value, path, name, group, depth + 1)
         elif kind == "iterator":
-            self._iterator(value, path, into)
+            self._iterator(value, path, group)
         else:
             self._object(value, path, depth + 1)
 
     def _state_of(self, named: Any, path: Path) -> None:
-        """Record only the settings of a named object: its identity is certain, so caches and logs do not count."""
-        settings = {name: one for name, one in self._visible(named).items() if kind_of(one) == "atom"}
+        """Add a named object's settings, meaning its atoms, to `state`.
+
+        The name already identifies the object, so its caches and logs need not count.
+        """
+        settings = {name: value for name, value in self._visible(named).items() if kind_of(value) == "atom"}
         self.state.append((path, as_json(Content().read(settings))))
 
     def _visible(self, instance: Any) -> dict[str, Any]:
-        """Return the attributes that count: not the private connections, caches and counters of a library object."""
-        found = remove_item_notes(attributes_of(instance))  # an error has the digest that it had in 0.5.0
+        """Return the attributes of an object that count. For a library's object, that is only its public data.
+
+        The private attributes of such an object are mostly connections, caches and counters.
+        """
+        # Release 0.5.0 added no notes about items to exceptions, and an exception must keep the digest that it had
+        # there.
+        attributes = remove_item_notes(attributes_of(instance))
         if not self._is_hidden(type(instance)):
-            return found
-        return {name: one for name, one in found.items() if name[0] != "_" and kind_of(one) not in LIVE}
+            return attributes
+        return {name: value for name, value in attributes.items() if name[0] != "_" and kind_of(value) not in LIVE}
 
     def _is_hidden(self, cls: type) -> bool:
+        """Return whether a class is a library's and is compared by identity, as a client is."""
         return not _is_value(cls) and self._is_library(cls.__module__)
 
-    def _data(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
+    def _data(self, value: Any, path: Path, group: list[Any], depth: int) -> None:
+        """Collect the content and the types of a value that is data, and the facts about live values inside it.
+
+        Raises:
+            TooLargeError: the call has read as many parts as it may.
+        """
         content = Content(self._parts_left - 1, is_portable=self._is_portable)
-        into.append((path, text := as_json(content.read(value, path))))
+        group.append((path, text := as_json(content.read(value, path))))
         if content.has_legacy_digest:
-            self.legacy_groups |= {"kinds", self._group_of(into)}
+            self.legacy_groups |= {"kinds", self._group_of(group)}
         if isinstance(value, BaseModel) and self._scope.is_infrastructure(type(value).__module__):
-            self.foreign |= {"kinds", self._group_of(into)}
-        if into is self.held and kind_of(value) != "atom":
+            self.foreign |= {"kinds", self._group_of(group)}
+        if group is self.held and kind_of(value) != "atom":
             self.watched.append((value, text))
         self._parts_left = content.left
         if self._parts_left < 0:
             raise TooLargeError
-        (self.kinds if into is self.held else into).extend(content.types)
+        (self.kinds if group is self.held else group).extend(content.types)
         if kind_of(value) != "atom":
             self.mutable += value if type(value) is tuple else (value,)
-        self._rest_of(content, into, depth + 1)
+        self._rest_of(content, group, depth + 1)
 
-    def _rest_of(self, content: Content, into: list[Any], depth: int) -> None:
+    def _rest_of(self, content: Content, group: list[Any], depth: int) -> None:
+        """Collect the facts about what a `Content` left out of its JSON: private attributes and live values."""
         self.is_opaque |= content.has_secret
         self.is_unknown |= content.is_cut
-        for where, private in content.private:
-            self._data(private, (where, "private"), self.attributes, depth)
-        for where, live in content.live:
-            self._value(live, where, into, depth)
+        for path, private in content.private:
+            self._data(private, (path, "private"), self.attributes, depth)
+        for path, live in content.live:
+            self._value(live, path, group, depth)
 
-    def _iterator(self, iterator: Any, path: Path, into: list[Any]) -> None:
+    def _iterator(self, iterator: Any, path: Path, group: list[Any]) -> None:
+        """Collect the unread content of an in-memory stream. Any other iterator cannot be read, and sets a flag."""
         content = unread_content(iterator)
-        if is_single_use(iterator) and type(iterator) is not count:  # a gap between ids is harmless
+        # `itertools.count` usually supplies ids, so it does no harm if a replay leaves it at another number.
+        if is_single_use(iterator) and type(iterator) is not count:
             self.iterators.append(iterator)
         if content is not None:
-            self._data(content, path, into, 0)
+            self._data(content, path, group, 0)
             self.watched.append((iterator, _content_of(iterator)))
             self.mutable.append(iterator)
         elif is_single_use(iterator):
@@ -202,23 +262,25 @@ class CapturedState:
         else:
             self.is_opaque = True
 
-    def _callable(self, function: Any, path: Path, name: str | None, into: list[Any], depth: int) -> None:
+    def _callable(self, function: Any, path: Path, name: str | None, group: list[Any], depth: int) -> None:
+        """Collect a callable's name and module, and what it is bound to. `name` is its name in the scope, if any."""
         if isinstance(function, partial):
             parts: dict[Any, Any] = {"function": function.func, **dict(enumerate(function.args)), **function.keywords}
             for key, part in parts.items():
-                self._value(part, (path, str(key)), into, depth)
+                self._value(part, (path, str(key)), group, depth)
             return
         owner = getattr(function, "__self__", None) if isinstance(function, MethodType | BuiltinFunctionType) else None
         if owner is not None and not isinstance(owner, ModuleType):
-            if not str(type(owner).__module__).startswith("osprotocol.agents."):  # adapters name their calls
-                self._value(owner, (path, "self"), into, depth)
+            # An adapter identifies its calls itself, so its objects are not read.
+            if not str(type(owner).__module__).startswith("osprotocol.agents."):
+                self._value(owner, (path, "self"), group, depth)
             function = getattr(function, "__func__", function)
         if type(function) is StepMethod:
             function = function.__wrapped__
         origin, package = origin_of(function)
-        kinds, module = self.kinds if into is self.held else into, getattr(function, "__module__", None)
+        kinds, module = self.kinds if group is self.held else group, getattr(function, "__module__", None)
         if isinstance(function, FunctionType) and function.__code__.co_name == "<lambda>":
-            self._lambda(function.__code__, path, self.text if path is None else into)
+            self._lambda(function.__code__, path, self.text if path is None else group)
         elif module != "builtins" and self._scope.is_library(str(module)):
             self.foreign.add(self._group_of(kinds))
         if self._is_portable and (portable := _portable_origin(origin, package)):
@@ -227,28 +289,37 @@ class CapturedState:
         kinds.append((path, origin))
         self.state.append((path, package))
         if isinstance(function, FunctionType):
-            self._function(function, path, name, into, depth)
+            self._function(function, path, name, group, depth)
 
-    def _lambda(self, code: CodeType, path: Path, into: list[Any]) -> None:
+    def _lambda(self, code: CodeType, path: Path, group: list[Any]) -> None:
+        """Collect the names and constants in a lambda, from its source if possible and otherwise from its bytecode.
+
+        Its syntax goes to `state`, because other syntax alone does not prove another step.
+        """
         source = lambdas_in(code.co_filename).get(code) if self._is_portable else None
         words, syntax = source or (bytecode_words(code), raw_bytecode(code))
-        into.append((path, words))
+        group.append((path, words))
         self.state.append((path, syntax))
-        self.legacy_groups.add(self._group_of(into))
+        self.legacy_groups.add(self._group_of(group))
         self.has_bytecode |= source is None
         if path is None:
             self.lambda_code = code
 
-    def _function(self, function: FunctionType, path: Path, name: str | None, into: list[Any], depth: int) -> None:
+    def _function(self, function: FunctionType, path: Path, name: str | None, group: list[Any], depth: int) -> None:
+        """Collect what a Python function holds: the variables in its closure, and its defaults.
+
+        None of that is read if the function's qualified name, or a variable outside the run, identifies it.
+        """
         code = function.__code__
-        if not is_users(code.co_filename):  # a wrapper of `@step`, or a call that an adapter names
-            portable, released = vars(function).get(TOPIC, ("", ""))
-            if topic := portable if self._is_portable else released:
+        # Our own functions are either wrappers, such as that of `@step`, or an adapter's step with a topic.
+        if not is_users(code.co_filename):
+            portable_topic, legacy_topic = vars(function).get(TOPIC, ("", ""))
+            if topic := portable_topic if self._is_portable else legacy_topic:
                 self.text.append((path, topic))
-                self.legacy_groups |= {"text"} if portable != released else set()
+                self.legacy_groups |= {"text"} if portable_topic != legacy_topic else set()
                 self.is_opaque |= topic.startswith(BLURRED)
             if hasattr(function, "__wrapped__"):
-                self._value(function.__wrapped__, path, into, depth)
+                self._value(function.__wrapped__, path, group, depth)
             return
         if is_unique(function):
             return
@@ -259,54 +330,58 @@ class CapturedState:
         self._seen.add(id(function))
         self.mutable.append(function)
         parts = {name: cell.cell_contents for name, cell in cells_of(function) if not self._scope.has_cell(cell)}
-        parts |= {str(index): one for index, one in enumerate(function.__defaults__ or ())}
+        parts |= {str(index): default for index, default in enumerate(function.__defaults__ or ())}
         parts |= function.__kwdefaults__ or {}
         if parts:
-            (self.kinds if into is self.held else into).append((path, sorted(parts)))
+            (self.kinds if group is self.held else group).append((path, sorted(parts)))
         for key, part in parts.items():
-            self._value(part, (path, key), into, depth)
+            self._value(part, (path, key), group, depth)
 
     def _object(self, instance: Any, path: Path, depth: int) -> None:
-        cls, into = type(instance), self.attributes
+        """Collect the class and the attributes of an unnamed live object, and flag whatever cannot be read."""
+        cls, group = type(instance), self.attributes
         self._seen.add(id(instance))
-        if str(cls.__module__).startswith("osprotocol._runtime."):  # the context
+        # The workflow's context, for example, says nothing about the call.
+        if str(cls.__module__).startswith("osprotocol._runtime."):
             return
         if issubclass(cls, ModuleType | Workflow):
-            into.append((path, getattr(instance, "__name__", "")))
+            group.append((path, getattr(instance, "__name__", "")))
             return
         if cls in (attrgetter, itemgetter, methodcaller):
             self._value(instance.__reduce__()[1], path, self.held, depth)
-        into.append((path, cls.__name__))
+        group.append((path, cls.__name__))
         if callable(instance) and (wrapped := attributes_of(instance).get("__wrapped__")) is not None:
             self._value(wrapped, path, self.held, depth)  # a decorator that is a class, such as `functools.cache`
-        found = self._visible(instance)
+        attributes = self._visible(instance)
         self.objects.append(instance)
-        if found and self._is_library(cls.__module__):
+        if attributes and self._is_library(cls.__module__):
             self.foreign.add("attributes")
         if issubclass(cls, BaseException):
-            found["args"] = instance.args
+            attributes["args"] = instance.args
         elif is_native(cls):
             self.is_opaque = True
             self.is_unknown |= _is_value(cls)
         if self._is_hidden(cls):
             self.is_opaque = True
             self.hiding.append(instance)
-            inside, is_whole = _inside_of(instance)
-            self.private.append((path, inside))
-            self.is_private_cut |= not is_whole
-            public = [one for name, one in attributes_of(instance).items() if name[0] != "_"]
+            private_data, is_complete = _inside_of(instance)
+            self.private.append((path, private_data))
+            self.is_private_cut |= not is_complete
+            public = [value for name, value in attributes_of(instance).items() if name[0] != "_"]
             self.iterators += filter(is_single_use, public)
-        if found:
+        if attributes:
             self.mutable.append(instance)
+        # Clear the flag for a moment, to learn whether this object's own attributes set it.
         was_opaque, self.is_opaque = self.is_opaque, False
-        for name, attribute in found.items():
-            self._value(attribute, (path, name), into, depth)
-        self.is_unknown |= self.is_opaque and _is_value(cls)  # its content is in what cannot be seen
+        for name, attribute in attributes.items():
+            self._value(attribute, (path, name), group, depth)
+        # An object that is compared by value may have that value in the part that cannot be read.
+        self.is_unknown |= self.is_opaque and _is_value(cls)
         self.is_opaque |= was_opaque
 
 
 def has_changed(watched: Any, before: bytes) -> bool:
-    """Return whether the content of a value in `CapturedState.watched` has changed."""
+    """Return whether a value in `CapturedState.watched` no longer has the content `before`; False if unreadable."""
     try:
         return _content_of(watched) != before
     except Exception:  # noqa: BLE001 - as in `CapturedState.add`
@@ -320,30 +395,39 @@ def _content_of(value: Any) -> bytes:
 
 
 def _inside_of(instance: Any) -> tuple[list[Any], bool]:
-    """Return the data in a library object and in that library's objects within it, and whether that is all of it."""
+    """Return all data in a library's object, private or not, and whether that is everything it holds.
+
+    The objects of the same library inside it are read too. Any other live value makes the result incomplete.
+    """
     library = type(instance).__module__.partition(".")[0]
-    found: list[Any] = []
+    contents: list[Any] = []
     pending, seen = [instance], {id(instance)}
-    is_whole = library not in _SERVICE_LIBRARIES
+    is_complete = library not in _SERVICE_LIBRARIES
     with suppress(TooLargeError):
         content = Content(_FEW_PARTS)
         for holder in pending if library not in _SERVICE_LIBRARIES else ():
-            found.append(as_json(content.read(remove_item_notes(attributes_of(holder)))))
-            inner = {id(one): one for _, one in content.live if str(type(one).__module__).partition(".")[0] == library}
-            pending += [one for key, one in inner.items() if key not in seen and kind_of(one) == "object"]
-            seen |= inner.keys()
-            is_whole &= all(id(one) in inner and kind_of(one) == "object" for _, one in content.live)
+            contents.append(as_json(content.read(remove_item_notes(attributes_of(holder)))))
+            own_library_by_id = {
+                id(live): live for _, live in content.live if str(type(live).__module__).partition(".")[0] == library
+            }
+            pending += [
+                live for live_id, live in own_library_by_id.items() if live_id not in seen and kind_of(live) == "object"
+            ]
+            seen |= own_library_by_id.keys()
+            is_complete &= all(id(live) in own_library_by_id and kind_of(live) == "object" for _, live in content.live)
             content.live.clear()
-        return found, is_whole
-    return found, False
+        return contents, is_complete
+    return contents, False
 
 
 def _portable_origin(origin: str, package: str) -> tuple[str, str] | None:
-    """Return a function's origin in a form that every Python gives it; None if it has that form."""
+    """Return a function's name and package in a form that is the same on every Python; None if they already are."""
     file, _, name = origin.partition(".")
-    if name.endswith("<lambda>"):  # the rest of its name says where it stands, before Python 3.12 in more detail
+    # The rest of a lambda's qualified name says what encloses it, and Python 3.12 changed how much it says.
+    if name.endswith("<lambda>"):
         return "<lambda>", f"{package}.{file}"
-    if "pathlib" in (package, file):  # its methods move between modules and classes
+    # The methods of `Path` belong to different modules and classes in different versions of Python.
+    if "pathlib" in (package, file):
         portable = f"pathlib.Path.{name.rpartition('.')[2]}"
         return None if portable == origin else (portable, "")
     return None
@@ -355,4 +439,5 @@ def bytecode_words(code: CodeType) -> list[Any]:
 
 
 def _is_value(cls: type) -> bool:
+    """Return whether a class defines equality, so that its instances are values and not services. Mocks are not."""
     return any("__eq__" in vars(base) for base in cls.__mro__[:-1]) and cls.__module__ != "unittest.mock"

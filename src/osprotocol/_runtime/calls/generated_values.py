@@ -1,8 +1,14 @@
-"""Keeps `ctx.uuid()`, `ctx.random()` and `ctx.now()` stable in a retry, and tells when they may not be.
+"""Keeps `ctx.uuid()`, `ctx.random()` and `ctx.now()` stable in a retry, and detects when they may not be.
 
-A retry moves positions, so draws are counted instead: for each branch and kind. They still shift if the repaired path
-draws more or less than the failed one did. So each call records a checksum of the draws that its code has seen. A
-checksum is confirmed when a retry makes the same call after the same draws. Until then, other arguments prove nothing.
+These three return *generated values*. A retry moves positions, so each value derives from a counter instead: the second
+UUID of a branch is the same in every attempt. The values still *shift* if the retry generates more or fewer than the
+failed attempt did. Suppose that only the failed attempt ran an ``except`` block that calls ``ctx.uuid()``. A later
+``charge(ctx.uuid())`` then has other arguments in the retry, although it is the same payment.
+
+So each call records a checksum of the generated values that its code has seen. The checksum is *confirmed* when the
+retry repeats a recorded call with the same checksum. Until then, other arguments do not prove another call, and
+`suspects.py` has a person decide. Confirming too early would repeat an effect; confirming too late only causes a
+needless question.
 """
 
 from __future__ import annotations
@@ -19,15 +25,22 @@ from osprotocol._runtime.stored.fingerprints import UNCERTAIN_GENERATED_VALUES
 from osprotocol._runtime.subjects import short_digest
 
 _seen: ContextVar[int] = ContextVar("osprotocol_draws", default=0)
-"""The sum of the digests of the draws that the code of this task has seen."""
+"""The sum of the digests of the generated values that the code of this asyncio task has seen."""
 
 
 class GeneratedValues:
-    """The draws of one pass through a run's code.
+    """Counts the generated values of one pass, and tracks which checksums a retry has confirmed.
 
     Attributes:
-        are_counted: False if a release up to 0.2.0 has executed the run: its draws derive from their positions.
-        unconfirmed: the checksums of the calls that a retry has set aside.
+        are_counted: False if a release up to 0.2.0 has executed the run. Its values derive from their positions.
+        unconfirmed: the checksums of the earlier attempts' calls that have lost their positions, except those confirmed
+            since.
+        _unmarked: the checksum to assume for a record without one. Empty means that its code saw no generated value,
+            but releases up to 0.2.0 recorded no checksums, so theirs may be unknown.
+        _counts: how many values each (branch, kind) has generated.
+        _key_by_group: the key of each gather, map, race or `ctx.host` that has generated a value, by its position.
+        _sum_by_group: the sum of the digests of the values that each group's branches have seen, until `join`.
+        _has_late_uuid: whether the code has generated a UUID after the replayed part of the run.
     """
 
     def __init__(self, history: History, state: RunState) -> None:
@@ -35,7 +48,7 @@ class GeneratedValues:
         self._unmarked = (
             UNCERTAIN_GENERATED_VALUES if not self.are_counted and has_room_for_generated_values(history) else ""
         )
-        calls = (one for one in (*history.reusable, *history.undone) if one.kind in ("step", "child"))
+        calls = (record for record in (*history.reusable, *history.undone) if record.kind in ("step", "child"))
         self.unconfirmed = set(map(self._checksum_of, calls)) - {""}
         self._confirmed = {""}
         self._counts = Counter[tuple[str, str]]()
@@ -44,18 +57,25 @@ class GeneratedValues:
         self._has_late_uuid = False
 
     def key_at(self, position: str, kind: str) -> str:
-        """Return the key from which the next draw derives. Of the groups around it, only those with draws count."""
+        """Count a new value of a kind, such as ``uuid``, and return the key from which that value derives.
+
+        The first UUID at the top level has the key ``//uuid1``, and the first in the second branch of a group has
+        ``//group1/2/uuid1``. A group is counted only once it generates a value, so other groups do not shift the keys.
+        """
         if not self.are_counted:
             return position
         branch = position.rpartition(".")[0]
-        group, _, number = branch.rpartition(".")
+        group, _, branch_number = branch.rpartition(".")
         if group and group not in self._key_by_group:
             self._key_by_group[group] = self.key_at(group, "group")
         self._counts[branch, kind] += 1
-        return f"{self._key_by_group.get(group, '')}/{number}/{kind}{self._counts[branch, kind]}"
+        return f"{self._key_by_group.get(group, '')}/{branch_number}/{kind}{self._counts[branch, kind]}"
 
     def note_seen(self, position: str, key: str, *, is_late_uuid: bool) -> None:
-        """Note that the user's code has a draw, which it may pass to any later call."""
+        """Add a generated value to the current task's checksum, because the code may pass it to any later call.
+
+        `is_late_uuid` says that it is a UUID, and was generated after the replayed part of the run.
+        """
         digest = int(short_digest(key.encode()), 16)
         _seen.set(_seen.get() + digest)
         for group in groups_around(position):
@@ -63,34 +83,42 @@ class GeneratedValues:
         self._has_late_uuid |= is_late_uuid
 
     def join(self, group: str) -> None:
-        """Note that the code behind a group has the draws of its branches."""
+        """Add the values that a finished group's branches have seen to the checksum of the task that awaited it."""
         _seen.set(_seen.get() + self._sum_by_group.pop(group, 0))
 
     @property
     def checksum(self) -> str:
-        """The checksum for the records of a call that the current task makes. `UNCERTAIN_GENERATED_VALUES` is never confirmed."""
+        """The checksum to record for a call that the current task makes.
+
+        While the task's values may have shifted, it is `UNCERTAIN_GENERATED_VALUES`, which no later retry confirms.
+        """
         return UNCERTAIN_GENERATED_VALUES if self.are_uncertain else _checksum()
 
     def note_reuse(self, position: str, reused: Recorded) -> None:
-        """Note that the current task reuses a record. A call that has no checksum gets that of this task."""
+        """Note that the current task reuses a record. A step or child run without a checksum gets this task's."""
         self.confirm(position, reused)
         if reused.is_call and not reused.details.generated_values:
             reused.add_generated_values(self.checksum)
 
     @property
     def are_uncertain(self) -> bool:
-        """Whether the draws of the current task may be others than in an earlier attempt."""
+        """Whether the values that the current task has seen may differ from those in an earlier attempt."""
         return bool(self.unconfirmed) and _checksum() not in self._confirmed
 
     def confirm(self, position: str, recorded: Recorded) -> None:
-        """Note that the current task repeats a recorded call at a position."""
+        """Confirm the current task's checksum if a record that the task repeats at a position has the same one."""
+        # Up to release 0.2.0, values derived from positions, so the same position implies the same values.
         is_in_place = not self.are_counted and not recorded.details.generated_values and recorded.position == position
         if self.unconfirmed and (is_in_place or self._checksum_of(recorded) == _checksum()):
             self._confirmed.add(_checksum())
             self.unconfirmed.discard(_checksum())
 
     def may_have_shifted(self, recorded: Recorded) -> bool:
-        """Return whether a call of the current task may be a recorded one with other draws, or may have its UUID."""
+        """Return whether shifted values may explain why a call of the current task differs from a record.
+
+        That is so if the record's checksum is unconfirmed and is not the task's. An equal checksum is not enough after
+        a late UUID, because a different line of code may have received the UUID that the recorded call had.
+        """
         checksum = self._checksum_of(recorded)
         return checksum in self.unconfirmed and (checksum != _checksum() or self._has_late_uuid)
 
@@ -99,4 +127,5 @@ class GeneratedValues:
 
 
 def _checksum() -> str:
+    """Return the checksum of the values that the current task has seen; empty if it has seen none."""
     return f"{seen:x}" if (seen := _seen.get()) else ""

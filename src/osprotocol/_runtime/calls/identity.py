@@ -1,7 +1,21 @@
 """Decides whether an earlier attempt made the same call of a step, so that a retry may reuse its result.
 
-A record's fingerprint has digests of what the arguments' JSON omits. They are grouped by what a difference proves,
-so that three answers are possible: the same call, a different call, and uncertain.
+Equal JSON arguments do not prove that two calls are the same: ``ctx.step(alice.notify)`` and ``ctx.step(bob.notify)``
+have no arguments at all. So a fingerprint also has digests of the step's function, closure and live objects, which
+`CapturedState` collects. There is one digest for each *group* of facts, because a difference proves more in some groups
+than in others:
+
+- ``text``, the code of a lambda or the topic of an agent: a difference proves another call.
+- ``kinds``, the names of functions and types: another call, unless a deploy may have renamed them.
+- ``held``, the data in a closure: another call.
+- ``attributes``, those of live objects: another call, unless the record is at the same position.
+- ``names``, ``state`` and ``private``: a difference proves nothing.
+
+``kinds``, ``held`` and ``attributes`` prove nothing either if the call receives a *shared* object: one that exists
+outside the run, so that anyone may have changed it.
+
+A wrong `MatchResult.SAME` skips an effect, and a wrong `MatchResult.OTHER` repeats one. Whatever is not proven
+therefore gets one of the two results in between, for which the retry asks a person.
 """
 
 from __future__ import annotations
@@ -26,23 +40,27 @@ from osprotocol.workflow import StepDefinition
 
 _DIGEST_CHARACTERS = 12
 _LAYOUTS = 16
-"""In how many ways at most a call's packages are assumed to have moved."""
+"""The maximum number of layouts that `Identity.variants` tries. A layout says which packages count as installed."""
 
 
 class MatchResult(IntEnum):
-    """How a call compares with a recorded one."""
+    """How closely a call matches a record. The members are ordered: a higher one is a closer match."""
 
     OTHER = 0
-    """Certainly a different call."""
+    """Certainly a different call, which is executed."""
     CHANGED = 1
-    """Something differs that may also differ for the same call."""
+    """Uncertain: something differs that may also differ for the same call, such as a counter in an object."""
     ALIKE = 2
-    """Nothing visibly differs, but not everything is visible."""
+    """Uncertain: nothing visibly differs, but not everything can be compared, such as the items of an iterator."""
     SAME = 3
+    """The same call, whose recorded outcome is reused."""
 
 
 def _digest(facts: list[Any], lines: Sequence[str] = ()) -> str:
-    """Return an order-independent digest of facts. `lines` are further facts, already converted with `repr`."""
+    """Return an order-independent digest of facts, or an empty string if there are none.
+
+    `lines` are further facts that were already converted with `repr`.
+    """
     if not (facts or lines):
         return ""
     text = "\n".join(sorted([*map(repr, facts), *lines]))
@@ -50,22 +68,24 @@ def _digest(facts: list[Any], lines: Sequence[str] = ()) -> str:
 
 
 class Identity:
-    """What distinguishes a call of a step from others with the same name.
+    """The digests that distinguish one call of a step from other calls with the same name.
 
     Args:
-        scope: of the workflow.
-        code: the digest of the workflow's source; None if it has a version instead, which may outlive a code change.
-        definition: of the step.
-        arguments: of the call.
-        variables: the context variables that the workflow has set, and the id of its run.
-        moved: see `CapturedState`.
-        is_portable: likewise.
+        scope: the variables that exist outside the workflow's runs.
+        code: the digest of the workflow's source. None if the workflow declares a version, because a version may stay
+            the same although the code has changed.
+        definition: the step.
+        arguments: the arguments of the call.
+        variables: the context variables that the workflow has set, as (name, value), and the id of its run.
+        moved: the packages to treat as installed although they are not, or the reverse; see `variants`.
+        is_portable: leave out what depends on the version of Python or of a library. With False, the digests are those
+            of release 0.2.0.
 
     Attributes:
-        fingerprint: for the call's records.
-        digest: its text.
+        fingerprint: the digests that the call's records store.
+        digest: the fingerprint as stored text.
         captured_state: everything that the step receives besides the data in its arguments.
-        has_legacy_digest: release 0.2.0 gave the call another digest.
+        has_legacy_digest: whether release 0.2.0 gave this call a different digest.
     """
 
     def __init__(
@@ -83,16 +103,17 @@ class Identity:
         self.arguments, self._code, self.scope = arguments, code, scope
         self._definition, self._variables, self._parts_read = definition, variables, scope.parts_read
         self.captured_state = captured_state = CapturedState(scope, moved, is_portable=is_portable)
+        # A plain function has an `origin`, which identifies it completely, so only the arguments need inspecting.
         captured_state.add(None if origin else definition.function, content)
         captured_state.add_variables(*variables)
         self.has_legacy_digest = bool(captured_state.legacy_groups) or arguments.has_legacy_digest
-        may_be_old = self.has_legacy_digest or (content is not None and content.has_array)
+        may_differ_from_release = self.has_legacy_digest or (content is not None and content.has_array)
         flags = IdentityFlags(
             is_opaque=captured_state.is_opaque,
             is_unknown=captured_state.is_unknown,
             is_cut=captured_state.is_cut,
             has_iterators=bool(captured_state.iterators),
-            is_portable=may_be_old and is_portable and not captured_state.has_bytecode,
+            is_portable=may_differ_from_release and is_portable and not captured_state.has_bytecode,
         )
         self._name_digest, package_digest = origin or ("", "")
         self._digests = IdentityDigests(
@@ -110,128 +131,173 @@ class Identity:
 
     @property
     def is_visible(self) -> bool:
-        """Whether everything about the call can be compared."""
+        """Whether everything that the call receives could be read, and is covered by its digests."""
         flags = self._digests.flags
         return not (flags.is_opaque or flags.is_unknown or flags.is_cut)
 
     @property
     def _has_captured_state(self) -> bool:
-        found = self.captured_state
-        facts = found.iterators, found.text, found.names, found.held, found.attributes, found.kinds
+        """Whether the call depends on more than the data in its arguments, such as a closure or an object."""
+        state = self.captured_state
+        facts = state.iterators, state.text, state.names, state.held, state.attributes, state.kinds
         return any(facts) or not self.is_visible
 
     @property
     def has_objects(self) -> bool:
-        """Whether it involves objects identified only by their attributes, which another object may have too."""
+        """Whether the call receives objects that are identified only by attributes, which others may have too."""
         return bool(self._digests.attributes)
 
     @property
     def stable(self) -> str:
-        """The digests that distinguish it from calls with the same data, and are the same in every pass."""
-        own = self._digests
-        return "" if own.flags.is_cut or self._is_shared else own.held + own.attributes
+        """The digests of the call's closure and objects, which tell it from other calls with the same data.
+
+        Empty if they may differ in the next pass: because reading stopped early, or because an object is shared.
+        """
+        digests = self._digests
+        return "" if digests.flags.is_cut or self._is_shared else digests.held + digests.attributes
 
     @property
     def _is_shared(self) -> bool:
+        """Whether the digests cover the content of an object that exists outside the run."""
         return any(map(self.is_shared, self.captured_state.mutable))
 
     def is_shared(self, part: Any) -> bool:
-        """Return whether an object that the call receives exists outside the run."""
+        """Return whether an object that the call receives exists outside the run, so that others may change it."""
         return kind_of(part) != "atom" and self.scope.reaches(part)
 
     @cached_property
     def variants(self) -> list[Identity]:
-        """The call as release 0.2.0 identified it, and as it looks where its packages are installed otherwise."""
-        found, layouts = [], [frozenset[str]()]
+        """The other identities that an earlier attempt may have recorded for this same call.
+
+        Release 0.2.0 computed some digests differently. And objects of installed packages are read less deeply than the
+        user's own, so the digests change if a package ``shop`` is a source checkout in one deploy and is installed in
+        the next. There is a variant for each combination of such packages, up to `_LAYOUTS`.
+        """
+        variants, layouts = [], [frozenset[str]()]
+        # The list grows during the loop, because reading one package differently may reveal objects of others.
         for moved in layouts:
             variant = self._variant(moved, is_portable=True) if moved else self
-            found += [variant] if moved else []
-            found += [self._variant(moved, is_portable=False)] if variant.has_legacy_digest else []
-            further = [moved | {package} for package in sorted(variant.captured_state.packages)]
-            layouts += [one for one in further if one not in layouts][: _LAYOUTS - len(layouts)]
-        return found
+            variants += [variant] if moved else []
+            variants += [self._variant(moved, is_portable=False)] if variant.has_legacy_digest else []
+            next_layouts = [moved | {package} for package in sorted(variant.captured_state.packages)]
+            layouts += [layout for layout in next_layouts if layout not in layouts][: _LAYOUTS - len(layouts)]
+        return variants
 
     def _variant(self, moved: frozenset[str], *, is_portable: bool) -> Identity:
+        """Return the identity of the same call, computed with other settings."""
         scope, arguments = self.scope, self.arguments if is_portable else self.arguments.released
-        parts_read, scope.parts_read = scope.parts_read, self._parts_read  # it has the same limit, and uses none of it
-        found = Identity(
+        # `parts_read` decides how much a call may read. The variant must get the limit that this call had, and must not
+        # lower the limit of later calls.
+        parts_read, scope.parts_read = scope.parts_read, self._parts_read
+        variant = Identity(
             scope, self._code, self._definition, arguments, self._variables, moved, is_portable=is_portable
         )
         scope.parts_read = parts_read
-        return found
+        return variant
 
     def match_result(self, record: Recorded, *, in_place: bool) -> MatchResult:
-        """Compare the call with a record, which was made at the same position (`in_place`) or at another."""
-        recorded = record.fingerprint
-        stored = recorded.identity
-        if self.arguments.differing(recorded) is not None:
+        """Return how closely the call matches a record.
+
+        `in_place` says that the record was made at the call's own position, which is evidence for the same call.
+        """
+        fingerprint = record.fingerprint
+        stored = fingerprint.identity
+        if self.arguments.differing(fingerprint) is not None:
+            # Other data proves another call, unless release 0.2.0 may have digested this data with other libraries.
             is_portable = stored is not None and stored.flags.is_portable
-            is_in_doubt = not is_portable and self.arguments.may_have_had(recorded)
-            return MatchResult.CHANGED if is_in_doubt else MatchResult.OTHER
+            may_have_legacy_digest = not is_portable and self.arguments.may_have_had(fingerprint)
+            return MatchResult.CHANGED if may_have_legacy_digest else MatchResult.OTHER
         if stored is None:
-            return self._match_result_for_old(recorded, in_place)
+            return self._match_result_for_old(fingerprint, in_place)
         if not self._has_code_of(record):
             stored = self._after_rename(stored)
-        closest = self._closest_variant(recorded.arguments, stored)
-        own = closest._digests
-        excused = stored._replace(**{name: getattr(own, name) for name in self._unproven(closest, stored, record)})
+        closest = self._closest_variant(fingerprint.arguments, stored)
+        current = closest._digests
+        # Compare as if the groups that an upgrade may have changed were equal. If they were not, the result is at best
+        # uncertain.
+        excused = stored._replace(**{name: getattr(current, name) for name in self._unproven(closest, stored, record)})
         has_visible_variant = any(variant.is_visible for variant in (self, *self.variants))
-        is_seen = has_visible_variant and not closest.captured_state.is_private_cut and stored == own
-        match_result = closest._compare(record, excused, in_place, is_seen)
-        return match_result if excused == stored else min(match_result, MatchResult.CHANGED)
+        is_fully_covered = has_visible_variant and not closest.captured_state.is_private_cut and stored == current
+        result = closest._compare(record, excused, in_place, is_fully_covered)
+        return result if excused == stored else min(result, MatchResult.CHANGED)
 
-    def _closest_variant(self, arguments: str, stored: IdentityDigests) -> Identity:
-        """Return the form of the call that has most digests in common with a record."""
+    def _closest_variant(self, arguments_digest: str, stored: IdentityDigests) -> Identity:
+        """Return this identity or one of its variants, whichever has the most digests in common with a record."""
         variants = [self, *self.variants]
-        with_same_arguments = [variant for variant in variants if variant.arguments.digest == arguments]
+        with_same_arguments = [variant for variant in variants if variant.arguments.digest == arguments_digest]
         return max(with_same_arguments or variants, key=lambda variant: sum(map(eq, variant._digests, stored)))
 
     def _after_rename(self, stored: IdentityDigests) -> IdentityDigests:
-        """Return digests with today's name of the function, if it had the name that its step has kept."""
+        """Return a record's digests as they would be under the function's present name.
+
+        If ``charge`` was renamed to ``charge_card`` and given ``@step(name="charge")``, old records have the digest of
+        ``charge`` at the start of ``kinds``. The digests of any other record are returned unchanged.
+        """
         definition = self._definition
-        former = f"{origin_of(definition.function)[0].rpartition('.')[0]}.{definition.options.name}"
-        old, new = f"{crc32(former.encode()):08x}", self._name_digest
+        former_name = f"{origin_of(definition.function)[0].rpartition('.')[0]}.{definition.options.name}"
+        old, new = f"{crc32(former_name.encode()):08x}", self._name_digest
         return stored._replace(kinds=new + stored.kinds[len(old) :]) if new and stored.kinds.startswith(old) else stored
 
     def _unproven(self, closest: Identity, stored: IdentityDigests, record: Recorded) -> set[str]:
-        """Return the digests that may differ only because Python or a library has another version."""
-        own, found = closest._digests, set(closest.captured_state.foreign)
-        if not (stored.flags.is_portable and own.flags.is_portable):
-            found |= self.captured_state.legacy_groups | closest.captured_state.legacy_groups
-            found -= {"text"} if stored.text in self._texts_of_lambdas else set()
-        name = self._name_digest
-        has_moved = not stored.kinds.startswith(name) and self.scope.is_library(self._definition.function.__module__)
+        """Return the names of the groups whose digests may differ only because Python or a library was upgraded."""
+        current, groups = closest._digests, set(closest.captured_state.foreign)
+        if not (stored.flags.is_portable and current.flags.is_portable):
+            groups |= self.captured_state.legacy_groups | closest.captured_state.legacy_groups
+            # If this Python gives the recorded text to a lambda of the file, no upgrade has changed that text.
+            groups -= {"text"} if stored.text in self._texts_of_lambdas else set()
+        name_digest = self._name_digest
+        # An upgrade of a library may have moved or renamed the step's function.
+        has_moved = not stored.kinds.startswith(name_digest) and self.scope.is_library(
+            self._definition.function.__module__
+        )
         if has_moved or self.arguments.has_legacy_digest:
-            found.add("kinds")
-        return found if self._has_code_of(record) else found - {"kinds"}  # then they prove nothing anyway
+            groups.add("kinds")
+        # After a change of code, other `kinds` count as uncertain anyway, so they need no excuse.
+        return groups if self._has_code_of(record) else groups - {"kinds"}
 
     @cached_property
     def _texts_of_lambdas(self) -> set[str]:
-        """For a lambda, the `text` that release 0.2.0 gives to each lambda of its file on this Python."""
+        """The ``text`` digests that release 0.2.0 would give the lambdas in the step's file, on this Python.
+
+        Empty unless the step is a lambda.
+        """
         code, content = self.captured_state.lambda_code, self.arguments.content
         lambdas = () if code is None else lambdas_in(code.co_filename)
-        return {_digest([(None, bytecode_words(one))], content.key_lines if content else ()) for one in lambdas}
+        return {
+            _digest([(None, bytecode_words(candidate))], content.key_lines if content else ()) for candidate in lambdas
+        }
 
     def _has_code_of(self, record: Recorded) -> bool:
+        """Return whether the workflow's source is known to be the same as when the record was made."""
         return self._code is not None and record.code == self._code
 
-    def _compare(self, record: Recorded, stored: IdentityDigests, in_place: bool, is_seen: bool) -> MatchResult:
-        """Compare digests. `is_seen`: they cover all of its objects, even those of installed packages."""
-        own = self._digests
-        if stored.text != own.text:
+    def _compare(
+        self, record: Recorded, stored: IdentityDigests, in_place: bool, is_fully_covered: bool
+    ) -> MatchResult:
+        """Return the result of comparing the call's digests with a record's, whose arguments are known to match.
+
+        Args:
+            record: the record.
+            stored: its digests, with the differences removed that an upgrade may explain.
+            in_place: whether the record was made at the call's position.
+            is_fully_covered: whether all digests are equal and cover every object, even those of installed packages.
+        """
+        current = self._digests
+        if stored.text != current.text:
             return MatchResult.OTHER
-        either = IdentityFlags._make(map(or_, stored.flags, own.flags))
-        if either.is_cut:
-            return MatchResult.ALIKE if stored == own else MatchResult.CHANGED
+        either_flags = IdentityFlags._make(map(or_, stored.flags, current.flags))
+        # Digests of an incomplete reading depend on where it stopped, so they prove nothing either way.
+        if either_flags.is_cut:
+            return MatchResult.ALIKE if stored == current else MatchResult.CHANGED
         by_difference = self._judge_difference(record, stored, in_place)
         if by_difference is not None:
             return by_difference
-        if either.is_unknown:
+        if either_flags.is_unknown:
             return MatchResult.ALIKE
         if in_place:
             return MatchResult.SAME
-        # At another position, only the digests speak for it, so they must cover everything.
-        has_hidden_part = either.is_opaque and not is_seen
+        # At another position, the digests are the only evidence of the same call, so they must cover everything.
+        has_hidden_part = either_flags.is_opaque and not is_fully_covered
         return MatchResult.SAME if not has_hidden_part and self._has_arguments_of(record) else MatchResult.ALIKE
 
     def _has_arguments_of(self, record: Recorded) -> bool:
@@ -242,29 +308,36 @@ class Identity:
         return has_other_fields and not self._has_code_of(record)
 
     def _judge_difference(self, record: Recorded, stored: IdentityDigests, in_place: bool) -> MatchResult | None:
-        """Return what the first digest that differs proves; None if none differs."""
-        own = self._digests
-        if stored.names != own.names:
+        """Return what the first group that differs proves about the call; None if no difference counts.
+
+        The order matters. For example, an object that has a name in only one of the two passes is read differently in
+        each, so a difference in ``names`` makes the later groups meaningless.
+        """
+        current = self._digests
+        if stored.names != current.names:
             return MatchResult.CHANGED
-        if stored.kinds != own.kinds:  # a deploy may also have renamed something
+        if stored.kinds != current.kinds:  # a deploy may also have renamed something
             return MatchResult.OTHER if self._has_code_of(record) and not self._is_shared else MatchResult.CHANGED
-        if stored.held != own.held:
+        if stored.held != current.held:
             return MatchResult.CHANGED if self._is_shared else MatchResult.OTHER
-        if stored.attributes != own.attributes:
+        if stored.attributes != current.attributes:
             return MatchResult.CHANGED if in_place or self._is_shared else MatchResult.OTHER
-        if stored.state != own.state:
+        if stored.state != current.state:
             return MatchResult.CHANGED
-        if stored.private != own.private and not all(map(self.is_shared, self.captured_state.hiding)):
+        # The private data of a shared library object, such as a client's connection pool, changes all the time.
+        if stored.private != current.private and not all(map(self.is_shared, self.captured_state.hiding)):
             return MatchResult.CHANGED
         return None
 
     def _match_result_for_old(self, recorded: Fingerprint, in_place: bool) -> MatchResult:
-        """Compare the call with a record of a release that digested only the JSON of the arguments."""
+        """Compare the call with a record that has only the digest of its JSON arguments, as release 0.1 wrote."""
         arguments = self.arguments
-        is_unseen = arguments.has_iterator or arguments.has_data_without_json
+        has_undigested_data = arguments.has_iterator or arguments.has_data_without_json
         if in_place:
-            return MatchResult.ALIKE if is_unseen else MatchResult.SAME
-        is_certain = recorded.arguments in arguments.old_digests and not (self._has_captured_state or is_unseen)
+            return MatchResult.ALIKE if has_undigested_data else MatchResult.SAME
+        is_certain = recorded.arguments in arguments.old_digests and not (
+            self._has_captured_state or has_undigested_data
+        )
         return MatchResult.SAME if is_certain else MatchResult.ALIKE
 
 

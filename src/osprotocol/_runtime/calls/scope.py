@@ -1,4 +1,12 @@
-"""What exists outside the runs of a workflow, and so may have changed since one of them saw it."""
+"""Finds the objects that exist outside a workflow's runs, such as a client in a variable of its module.
+
+Such an object outlives a pass, and other runs may change it. If a step receives the module's ``mailer``, whose counter
+has gone up since the failed attempt, the retry still makes the same call. So `CapturedState` identifies the object by
+the variable's name, and `Identity` does not take a change in it as proof of another call.
+
+The searches here are bounded, and run none of the user's code. An object that they miss is treated as the run's own, so
+a change in it can make a retry execute a step again.
+"""
 
 from __future__ import annotations
 
@@ -19,19 +27,30 @@ from osprotocol._values.inspection.kinds import SCALARS, attributes_of, is_nativ
 from osprotocol.workflow import Workflow
 
 _DEPTH = 16
+"""How many levels of closures inside closures are searched for variables."""
 _MEMBERS = 200
+"""The items or attributes of a variable get names only if it has at most this many."""
 _REACHABLE = 200_000
+"""The search for reachable objects goes no deeper once it has found this many."""
 _WITHOUT_MEMBERS = SCALARS | {FunctionType, ModuleType, type, type(BaseModel), Workflow}
-"""The classes of most variables of a module."""
+"""The classes of most of a module's variables. Their members never get names, so they are skipped for speed."""
 
 
 class Scope:
-    """What exists outside the runs of a workflow: its module's variables, and those that its function closes over.
+    """The variables of a workflow's module, and those that its function closes over.
 
-    A value that has a name there is the same one in every run, whatever steps have done to it since.
+    The modules and closures of the functions in that closure count too, such as a function that a decorator wraps. A
+    value that has a name here is the same object in every run, whatever steps have done to it. The searches are cached
+    on first use, so each pass has a scope of its own.
 
     Attributes:
-        has_new_marks: release 0.2.0 would identify a hosted task of this pass differently.
+        package: the top-level package of the workflow, which never counts as a library.
+        parts_read: how many parts of objects `CapturedState` has read in this pass. Above a limit, each call reads
+            fewer.
+        has_new_marks: whether release 0.2.0 would identify a task in a `ctx.host` of this pass differently. If so, its
+            workers must not replay the records of such tasks.
+        _globals: the namespaces of the modules.
+        _cells: the closure variables as (name, cell), by the id of the cell.
     """
 
     def __init__(self, function: Callable[..., Any]) -> None:
@@ -43,28 +62,35 @@ class Scope:
         self._add(function, "")
 
     def _add(self, function: Any, prefix: str) -> None:
+        """Add the module and the closure variables of a function, and those of the functions in that closure.
+
+        `prefix` is the dotted path of variables that leads to the function, such as ``handler.``.
+        """
         if type(function) is not FunctionType or prefix.count(".") > _DEPTH:
             return
-        if is_users(function.__code__.co_filename) and all(one is not function.__globals__ for one in self._globals):
+        if is_users(function.__code__.co_filename) and all(
+            namespace is not function.__globals__ for namespace in self._globals
+        ):
             self._globals.append(function.__globals__)
         cells = {id(cell): (prefix + name, cell) for name, cell in cells_of(function) if id(cell) not in self._cells}
         self._cells |= cells
         for name, cell in cells.values():
-            held = cell.cell_contents
-            self._add(held.function if issubclass(type(held), Workflow) else held, f"{name}.")
+            value = cell.cell_contents
+            self._add(value.function if issubclass(type(value), Workflow) else value, f"{name}.")
 
-    def note_new_marks(self, are_new: bool) -> None:
-        """Set `has_new_marks` if a hosted task has such marks."""
-        self.has_new_marks |= are_new
+    def note_new_marks(self, is_incompatible: bool) -> None:
+        """Set `has_new_marks` if the argument is true. The flag is never cleared."""
+        self.has_new_marks |= is_incompatible
 
     def has_cell(self, cell: CellType) -> bool:
-        """Whether a variable of a closure is one of these."""
+        """Return whether a closure variable belongs to this scope, and so exists outside the run."""
         return id(cell) in self._cells
 
     def name_of(self, value: Any, is_library: Callable[[str], bool] | None = None) -> str | None:
-        """The name under which this very object is known: that of a variable, or of one's attribute or item.
+        """Return the name that this very object has in the scope; None if it has none.
 
-        The attributes of an object do not count if its module `is_library`.
+        A name is that of a variable, such as ``mailer``, or of a direct attribute or item, such as ``clients.eu``. With
+        `is_library`, the attributes of an object do not count if that function is true for the module of its class.
         """
         for name, module in self._names.get(address(value), ()):
             if not (module and is_library and is_library(module)):
@@ -73,21 +99,30 @@ class Scope:
 
     @cached_property
     def _names(self) -> dict[int, list[tuple[str, str]]]:
+        """The names of each object by its address, as (name, module).
+
+        The module is that of the holder's class if the object is an attribute of a live object, and otherwise empty.
+        """
         variables = [(name, cell.cell_contents) for name, cell in self._cells.values() if is_set(cell)]
-        variables += [one for known in self._globals for one in tuple(known.items()) if one[0][:2] != "__"]
-        self._named = [(name, "", value) for name, value in variables]  # keeps their addresses from being used again
+        variables += [
+            variable for namespace in self._globals for variable in tuple(namespace.items()) if variable[0][:2] != "__"
+        ]
+        # The list keeps the values alive, so that no other object can get one of their addresses.
+        self._named = [(name, "", value) for name, value in variables]
         for name, holder in variables:
             if type(holder) not in _WITHOUT_MEMBERS:
                 module = type(holder).__module__ if kind_of(holder) == "object" else ""
-                self._named += [(f"{name}.{key}", module, one) for key, one in self._members(holder)]
-        found: dict[int, list[tuple[str, str]]] = {}
+                self._named += [(f"{name}.{key}", module, member) for key, member in self._members(holder)]
+        names_by_address: dict[int, list[tuple[str, str]]] = {}
         for name, module, value in self._named:
-            if type(value) is FunctionType and (inner := value.__dict__.get("__wrapped__")) is not None:
-                found.setdefault(address(inner), []).append((name, module))
-            found.setdefault(address(value), []).append((name, module))
-        return found
+            # A decorated function is also known by the name of its wrapper.
+            if type(value) is FunctionType and (wrapped := value.__dict__.get("__wrapped__")) is not None:
+                names_by_address.setdefault(address(wrapped), []).append((name, module))
+            names_by_address.setdefault(address(value), []).append((name, module))
+        return names_by_address
 
     def _members(self, value: Any) -> list[tuple[Any, Any]]:
+        """Return the attributes or items of a variable's value that get names, as (key, value)."""
         kind = kind_of(value)
         if kind == "record" or (kind == "object" and not self.is_infrastructure(type(value).__module__)):
             value = attributes_of(value)
@@ -95,7 +130,7 @@ class Scope:
             value = dict(enumerate(value))
         if type(value) is not dict or len(value) > _MEMBERS:
             return []
-        return [(key, one) for key, one in tuple(value.items()) if type(key) in (str, int)]
+        return [(key, member) for key, member in tuple(value.items()) if type(key) in (str, int)]
 
     def reaches(self, value: Any) -> bool:
         """Whether a value is inside what the variables hold, so that it may have changed since a run saw it."""
@@ -103,61 +138,77 @@ class Scope:
 
     @cached_property
     def _reachable(self) -> dict[int, Any]:
-        found: dict[int, Any] = {id(known): known for known in self._globals}
-        level = [one for known in self._globals for one in _values_of(known)]
+        """The objects that a breadth-first search finds in the variables, by id. Holding them keeps the ids valid."""
+        reachable: dict[int, Any] = {id(namespace): namespace for namespace in self._globals}
+        level = [value for namespace in self._globals for value in _values_of(namespace)]
         level += [cell for _, cell in self._cells.values()]
-        while level and len(found) < _REACHABLE:
-            fresh = {id(one): one for one in level if id(one) not in found}
-            found |= fresh
-            level = [part for one in fresh.values() for part in self._inside(one)]
-        modules = [one for one in found.values() if type(one) is ModuleType]  # an installed one may be the user's
-        return found | {id(one): one for module in modules for one in tuple(vars(module).values())}
+        while level and len(reachable) < _REACHABLE:
+            unvisited = {id(value): value for value in level if id(value) not in reachable}
+            reachable |= unvisited
+            level = [part for holder in unvisited.values() for part in self._inside(holder)]
+        # The search does not enter installed modules, but such a module may be the user's. So add its variables.
+        modules = [value for value in reachable.values() if type(value) is ModuleType]
+        return reachable | {id(value): value for module in modules for value in tuple(vars(module).values())}
 
     def _inside(self, value: Any) -> Any:
+        """Return the objects that the search continues with from a value.
+
+        It does not enter libraries' modules and classes, iterators, or the objects of osprotocol and asyncio.
+        """
         cls, kind = type(value), kind_of(value)  # `isinstance` would evaluate a lazy object
         if cls is FunctionType:
             return all_cells_of(value)
         if issubclass(cls, ModuleType | type):
             module = value.__name__ if issubclass(cls, ModuleType) else value.__module__
             return () if self.is_library(module) else _values_of(vars(value))
-        is_ours = str(cls.__module__).startswith(("osprotocol.", "asyncio", "_asyncio"))
-        return () if kind in ("atom", "iterator") or is_ours else gc.get_referents(value)
+        is_runtime_object = str(cls.__module__).startswith(("osprotocol.", "asyncio", "_asyncio"))
+        return () if kind in ("atom", "iterator") or is_runtime_object else gc.get_referents(value)
 
     def holds_only_data(
-        self, instance: Any, known: dict[int, bool], skips: Callable[[Any], bool] | None = None
+        self, instance: Any, answer_by_id: dict[int, bool], skips: Callable[[Any], bool] | None = None
     ) -> bool:
-        """Whether an object has no client, lock, function or iterator in it, nor in the objects that it holds.
+        """Return whether an object has no client, lock, function or iterator in it, at any depth. Loggers are ignored.
 
-        `known` collects the answers by id, so that objects that refer to each other are read once. Loggers do
-        not count, nor do the parts that it `skips`.
+        Args:
+            instance: the object to search.
+            answer_by_id: a cache of earlier answers, which this method extends, so that objects that refer to each
+                other are read once.
+            skips: returns True for further parts to ignore.
         """
         pending, seen = [instance], {id(instance)}
         for holder in pending:
-            if known.get(id(holder)) or issubclass(type(holder), Logger) or (skips and skips(holder)):
+            if answer_by_id.get(id(holder)) or issubclass(type(holder), Logger) or (skips and skips(holder)):
                 continue
             cls, kind = type(holder), kind_of(holder)
             is_service = kind == "object" and (is_native(cls) or self.is_infrastructure(cls.__module__))
-            if is_service or kind in ("callable", "iterator") or id(holder) in known:
-                return known.setdefault(id(instance), False)
+            # A cached answer can only be False here, because True was skipped above.
+            if is_service or kind in ("callable", "iterator") or id(holder) in answer_by_id:
+                return answer_by_id.setdefault(id(instance), False)
             try:
                 parts = attributes_of(holder).items() if kind == "object" else list(parts_of(holder))
             except RuntimeError:  # a thread is changing it
                 continue
-            fresh = {id(one): one for _, one in parts if type(one) not in SCALARS and id(one) not in seen}
-            seen.update(fresh)
-            pending += fresh.values()
-        known |= dict.fromkeys(seen, True)
+            unvisited = {id(part): part for _, part in parts if type(part) not in SCALARS and id(part) not in seen}
+            seen.update(unvisited)
+            pending += unvisited.values()
+        answer_by_id |= dict.fromkeys(seen, True)
         return True
 
     def is_library(self, module: str) -> bool:
-        """Whether a module belongs to Python or to an installed package other than the workflow's. Only a hint."""
+        """Return whether a module belongs to Python, or to an installed package other than the workflow's.
+
+        This is only a hint, because the next deploy may install the user's packages differently.
+        """
         return package_of(module) != self.package and is_installed(module)
 
     def is_infrastructure(self, module: str) -> bool:
-        """Whether a module is known by its name not to be the user's, wherever it is installed."""
+        """Return whether a module is known by its name to be Python's, a framework's or a well-known client's.
+
+        Unlike `is_library`, the answer does not depend on where the module is installed.
+        """
         return package_of(module) != self.package and is_infrastructure(module)
 
 
 def _values_of(namespace: Mapping[str, Any]) -> list[Any]:
-    """The values in a module or class, without the import hook: that of pytest holds all of its tests."""
+    """Return the values in a module or class, except its import hook: that of pytest holds all of its tests."""
     return [value for name, value in tuple(namespace.items()) if name not in ("__loader__", "__spec__")]
