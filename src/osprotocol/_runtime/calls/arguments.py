@@ -1,8 +1,15 @@
-"""What an operation was called with, as its journal keeps it: digests only, and of each part, so that types may grow.
+"""Computes the digests of a call's arguments, compares them with a record's, and formats arguments for people.
 
-A record's digest begins with one of all arguments. Behind it stand short ones of each part, where there are several:
-``order.amount`` of a model, ``items[].price`` of every item together. So it can be told which part differs, and a field
-that only one side knows is no difference: types gain and lose fields while runs wait.
+The journal stores only digests. One covers all arguments. If they have several *parts*, each part also gets a short
+digest under its *path*: ``0.amount`` is a field of the first positional argument, and ``0.items[].price`` covers the
+prices of all items together. The first element of a path is the argument's *slot*: its index or its keyword.
+
+Parts let a message say what differs, and let types gain and lose fields while runs wait. If ``Order(amount=5)`` was
+recorded and a deploy adds ``region: str = "eu"``, the call still matches, but ``Order(amount=5, region="us")`` does
+not. A false mismatch stops a replay, or makes a retry repeat the step; a false match gives the call another call's
+result. Journals store these digests, so the digest of a given value must not change.
+
+The kind ``record`` means a model or dataclass here, and a *live* value is one that is not data, such as a client.
 """
 
 from __future__ import annotations
@@ -41,30 +48,41 @@ from osprotocol._values.serialization.excerpts import may_be_encrypted, serializ
 from osprotocol.errors import InvalidValueError
 
 _PARTS = 40
-"""Arguments with more parts are compared as a whole only."""
+"""Arguments with more parts than this are compared only as a whole."""
 _COUNT = "their number"
+"""The path of an extra part that holds the number of arguments. Its digest is stored, and messages show it."""
 _SHORTER = (512, 128, 32, 8, 0)
-"""How many characters or items are left of long values: less and less, until all fit."""
+"""The lengths to which `excerpt` cuts long strings and containers, one after another, until the excerpt fits."""
 _NAME_CHARACTERS = 64
+"""The keys in an excerpt are never cut to fewer characters than this."""
 _BY_KEYWORD = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
 
 
 class OldDigests(NamedTuple):
-    """The digests that the first two releases gave the arguments of a call."""
+    """The digests that the two builds of release 0.1 gave a call's arguments. They are known by their commits."""
 
     second_release: str  # 62416b8
     first_release: str  # 376b92e
 
 
 class Arguments:
-    """The arguments of a call, read once. The default `reader` is portable; see `Content`.
+    """The arguments of a call, converted to JSON data once, with their digest.
+
+    Args:
+        args: the positional arguments.
+        kwargs: the keyword arguments.
+        reader: converts the values. The default does not depend on the versions of libraries; others reproduce the
+            digests of release 0.2.0.
 
     Attributes:
-        digest: of their content. What is not data has no part in it.
-        content: what was found beside their JSON; None if all are numbers and texts.
+        digest: the digest of all arguments. Live values do not affect it.
+        content: the reader, which has collected what the JSON omits, such as types and live values. None if all
+            arguments are positional JSON scalars, which need no reader.
+        _plain: the JSON data of each argument by slot; None if `content` is.
+        _old, _former, _released: caches for the digests of earlier releases.
 
     Raises:
-        InvalidValueError: one is a coroutine that somebody forgot to await.
+        InvalidValueError: an argument contains a coroutine that was not awaited.
     """
 
     __slots__ = ("_former", "_old", "_plain", "_released", "args", "content", "digest", "kwargs")
@@ -76,16 +94,18 @@ class Arguments:
         self._former: list[Arguments] | None = None
         self._released: Arguments | None = None
         self._plain: dict[Any, Any] | None = None
+        # Most calls have only positional scalars, which take a faster path.
         if kwargs or not SCALARS.issuperset(map(type, args)):
             data = self._read(reader or WholeContent(is_portable=True))
         elif len(args) == 1:
             data = as_json(args[0])
         else:
-            odd = args and any(type(arg) is str and not arg.isascii() for arg in args)
-            data = b"*" + (as_json(args) if odd else to_json(args))
+            has_non_ascii_text = args and any(type(arg) is str and not arg.isascii() for arg in args)
+            data = b"*" + (as_json(args) if has_non_ascii_text else to_json(args))
         self.digest = sha256(data).hexdigest()[:ARGUMENTS_LENGTH]
 
     def _read(self, content: WholeContent) -> bytes:
+        """Convert the arguments with a reader, set `content` and `_plain`, and return the JSON to digest."""
         self.content = content
         args = [content.read(value, (None, index)) for index, value in enumerate(self.args)]
         kwargs = {name: content.read(value, (None, name)) for name, value in self.kwargs.items()}
@@ -96,7 +116,10 @@ class Arguments:
         return as_json(args[0] if len(args) == 1 and not kwargs else [args, kwargs])
 
     def parts(self) -> str:
-        """The digests of each part, to stand behind that of the whole; nothing where the whole is one part."""
+        """Return the digests of the parts, packed for a `Fingerprint`.
+
+        The result is empty if the only part is the first positional argument, or if there are too many parts.
+        """
         if self.content is None and len(self.args) < 2:
             return ""
         parts = _digests(self._plain or _by_name(self.args, {}))
@@ -106,43 +129,54 @@ class Arguments:
 
     @property
     def data(self) -> tuple[Sequence[Any], dict[str, Any]]:
-        """The content of the positional and the keyword arguments, as JSON data."""
+        """The positional and the keyword arguments, as JSON data."""
         if self._plain is None:
             return self.args, {}
         return list(self._plain.values())[: len(self.args)], {name: self._plain[name] for name in self.kwargs}
 
     @property
     def has_legacy_digest(self) -> bool:
-        """Whether release 0.2.0 gave them another digest, which depended on the versions of libraries."""
+        """Whether release 0.2.0 gave the arguments another digest, which depended on the versions of libraries."""
         return self.content is not None and self.content.has_legacy_digest
 
     @property
     def released(self) -> Arguments:
-        """The same arguments as release 0.2.0 read them."""
+        """The same arguments as release 0.2.0 read them; this object itself if that makes no difference."""
         if self.has_legacy_digest and self._released is None:
             self._released = Arguments(self.args, self.kwargs, WholeContent())
         return self._released or self
 
     def _as_released(self) -> Iterator[Arguments]:
-        """As release 0.2.0 read them with today's libraries, and with pandas 2, which has two markers for a gap."""
+        """Yield the arguments as release 0.2.0 read them with the installed libraries, and then with pandas 2.
+
+        There are four forms for pandas 2: a missing string was None or NaN, and times may have been in nanoseconds.
+        """
         yield self.released
         if self._former is None:
             readers = (
                 old_digests.Pandas2Content(gap, in_ns) for gap in (None, float("nan")) for in_ns in (True, False)
             )
-            self._former = [Arguments(self.args, self.kwargs, one) for one in readers]
+            self._former = [Arguments(self.args, self.kwargs, reader) for reader in readers]
         yield from self._former
 
     def may_have_had(self, recorded: Fingerprint) -> bool:
-        """Whether release 0.2.0 may have given them this digest, with other versions of libraries."""
+        """Return whether release 0.2.0, with other versions of libraries, may have recorded these arguments so.
+
+        That is possible if the parts that do not depend on a version all agree with the record.
+        """
         if not self.has_legacy_digest:
             return False
-        known, now, old = map(unpack_parts, (recorded.parts, self.parts(), self.released.parts()))
-        return all(known.get(name, value) == value for name, value in now.items() & old.items())
+        recorded_parts, current_parts, legacy_parts = map(
+            unpack_parts, (recorded.parts, self.parts(), self.released.parts())
+        )
+        return all(
+            recorded_parts.get(path_digest, value_digest) == value_digest
+            for path_digest, value_digest in current_parts.items() & legacy_parts.items()
+        )
 
     @property
     def old_digests(self) -> OldDigests:
-        """The digests that the releases 62416b8 and 376b92e gave them."""
+        """The digests that release 0.1 gave the arguments."""
         if self._old is None:
             digest = partial(old_digests.arguments_digest, self.args, self.kwargs)
             if self.content is None:
@@ -153,111 +187,136 @@ class Arguments:
 
     @property
     def has_iterator(self) -> bool:
-        """Whether one of them is an iterator, or has one."""
+        """Whether an argument is or contains an iterator that can be read only once."""
         return self.content is not None and any(is_single_use(live) for _, live in self.content.live)
 
     @property
     def has_data_without_json(self) -> bool:
-        """Whether they have data that the releases up to 62416b8 knew by its class alone, such as an array."""
+        """Whether the arguments contain data that release 0.1 identified by its class alone, such as an array."""
         if self.content is None:
             return False
         hidden: list[Any] = []
         old_digests.plain([self.args, self.kwargs], hidden=hidden)
-        return any(kind_of(one) not in LIVE for one in hidden)
+        return any(kind_of(value) not in LIVE for value in hidden)
 
     def differing(self, recorded: Fingerprint) -> dict[str, Any] | None:
-        """Those parts, with their values, that are not as they were recorded; None if it is the same call.
+        """Return the parts that differ from a record's, with their current values by path; None if the arguments match.
 
-        A part that only the record has belongs to a field that is gone. One that only the code has is a new field, if
-        it stands at its default. Where only the whole was recorded, all parts may differ.
+        A part that only the record has belongs to a field that was removed, and is ignored. A part that only the call
+        has is a new field, and is ignored if it has its default. If the parts cannot be compared, all arguments are
+        returned. The result can be empty although the arguments differ, so compare it with None.
         """
         if recorded.arguments == self.digest:
             return None
-        if self.has_legacy_digest and any(released.differing(recorded) is None for released in self._as_released()):
+        if self.has_legacy_digest and any(legacy.differing(recorded) is None for legacy in self._as_released()):
             return None
-        found = self._differing_parts(recorded, self._plain or _by_name(self.args, self.kwargs))
-        may_be_old = recorded.identity is None
-        if found is not None and may_be_old and self.content is not None:
+        differences = self._differing_parts(recorded, self._plain or _by_name(self.args, self.kwargs))
+        may_be_from_first_releases = recorded.identity is None
+        if differences is not None and may_be_from_first_releases and self.content is not None:
             return self._differing_from_old(recorded, self.content)
-        return found
+        return differences
 
     def _differing_from_old(self, recorded: Fingerprint, content: WholeContent) -> dict[str, Any] | None:
-        """Compare them as the releases up to 62416b8 read them."""
+        """Return what `differing` does, but read the arguments as release 0.1 did."""
         if any(issubclass(type(live), Iterator) for _, live in content.live):
-            return None  # its items were part of such a digest, and are not read today
+            return None  # That release digested an iterator's items. Reading them would consume it, so assume a match.
         if recorded.arguments in self.old_digests:
             return None
-        given = _by_name(self.args, self.kwargs)
-        return self._differing_parts(recorded, {name: old_digests.plain(value) for name, value in given.items()})
+        value_by_slot = _by_name(self.args, self.kwargs)
+        return self._differing_parts(
+            recorded, {slot: old_digests.plain(value) for slot, value in value_by_slot.items()}
+        )
 
-    def _differing_parts(self, recorded: Fingerprint, content: dict[Any, Any]) -> dict[str, Any] | None:
-        known = unpack_parts(recorded.parts)
-        now = _digests(content) if known else {}
-        if not known or len(now) > _PARTS:
+    def _differing_parts(self, recorded: Fingerprint, data_by_slot: dict[Any, Any]) -> dict[str, Any] | None:
+        """Return what `differing` does, for arguments whose overall digest is known to differ from the record's."""
+        recorded_parts = unpack_parts(recorded.parts)
+        current_parts = _digests(data_by_slot) if recorded_parts else {}
+        if not recorded_parts or len(current_parts) > _PARTS:
             return shown(self.args, self.kwargs)
-        found = _changed_paths(known, now, _by_name(self.args, self.kwargs))
-        if not found:
+        changed_paths = _changed_paths(recorded_parts, current_parts, _by_name(self.args, self.kwargs))
+        if not changed_paths:
             return None
-        values = {**shown(self.args, self.kwargs), _COUNT: len(content)}
-        return {path: _at(path, values)[1] for path in found}
+        values = {**shown(self.args, self.kwargs), _COUNT: len(data_by_slot)}
+        return {path: _at(path, values)[1] for path in changed_paths}
 
 
 def count_in(recorded: Fingerprint) -> int | None:
-    """How many arguments a recorded call had; None if its digest has no parts."""
+    """Return how many arguments a recorded call had; None if its fingerprint has no parts."""
     count = unpack_parts(recorded.parts).get(_name_of(_COUNT))
     return None if count is None else int(count, 16)
 
 
 def part_of(scalar: Any) -> str:
-    """The digest that a number or a text has among the parts."""
+    """Return the digest that a number or string has as a part, whatever its path."""
     _, value_digest = _digests({0: scalar})["0"]
     return value_digest
 
 
 def is_argument_in(recorded: Fingerprint, slot: str, value: Any, data: Any) -> bool | None:
-    """Whether the parts of a digest have a value, with this `data`, at an index or keyword; None if they have none."""
-    known, now = unpack_parts(recorded.parts), _digests({slot: data})
-    del now[_COUNT]
-    if not any(name in known for name, _ in now.values()):
+    """Return whether a recorded call had this argument in a slot; None if the record has no part of it there.
+
+    `value` is the argument itself, and `data` is its JSON data.
+    """
+    recorded_parts, current_parts = unpack_parts(recorded.parts), _digests({slot: data})
+    del current_parts[_COUNT]
+    if not any(path_digest in recorded_parts for path_digest, _ in current_parts.values()):
         return None
-    return len(now) < _PARTS and not _changed_paths(known, now, {slot: value})
+    return len(current_parts) < _PARTS and not _changed_paths(recorded_parts, current_parts, {slot: value})
 
 
-def _changed_paths(known: dict[str, str], now: dict[str, tuple[str, str]], given: dict[Any, Any]) -> list[str]:
-    records = list(_records(given, ""))
-    defaults = list({f"{before}{name}" for before, record in records for name in fields_at_default(record)})
-    classes = {(before, type(record)) for before, record in records}
-    found = []
-    for path, (name, value) in now.items():
-        names = chain((name,), map(_name_of, _former_paths(path, classes)))
-        old = next(filter(None, map(known.get, names)), None)
-        found += [path] if (not _is_below(path, defaults) if old is None else old != value) else []
-    return found
+def _changed_paths(
+    recorded_parts: dict[str, str], current_parts: dict[str, tuple[str, str]], value_by_slot: dict[Any, Any]
+) -> list[str]:
+    """Return the paths of the parts that differ from the record's, or are new and not at a field's default.
+
+    Args:
+        recorded_parts: the record's value digests, by the digest of their path.
+        current_parts: the call's parts, as `_digests` returns them.
+        value_by_slot: the arguments themselves, whose classes know the defaults and aliases of their fields.
+    """
+    records = list(_records(value_by_slot, ""))
+    default_paths = list({f"{prefix}{field}" for prefix, record in records for field in fields_at_default(record)})
+    classes = {(prefix, type(record)) for prefix, record in records}
+    changed = []
+    for path, (path_digest, value_digest) in current_parts.items():
+        path_digests = chain((path_digest,), map(_name_of, _former_paths(path, classes)))
+        recorded_digest = next(filter(None, map(recorded_parts.get, path_digests)), None)
+        changed += (
+            [path]
+            if (not _is_below(path, default_paths) if recorded_digest is None else recorded_digest != value_digest)
+            else []
+        )
+    return changed
 
 
 def _former_paths(path: str, classes: set[tuple[str, type]]) -> Iterator[str]:
-    """Where a part may have been before a field was renamed, by the aliases of the classes around it."""
-    for before, cls in classes:
+    """Yield the paths that a part may have had before a field was renamed.
+
+    If the field ``total`` has the alias ``amount``, ``0.total`` may have been ``0.amount``. `classes` has the models
+    and dataclasses in the arguments, each with the prefix of its fields' paths.
+    """
+    for prefix, cls in classes:
         with suppress(UnsupportedTypeError):
-            fields = compiled_type(cls).members.fields_by_class.get(cls, {}) if path.startswith(before) else {}
+            fields = compiled_type(cls).members.fields_by_class.get(cls, {}) if path.startswith(prefix) else {}
             for name, field in fields.items():
-                rest = path[len(before) + len(name) :]
-                yield from (f"{before}{key}{rest}" for key in field.keys if _is_below(path, [before + name]))
+                rest = path[len(prefix) + len(name) :]
+                yield from (f"{prefix}{key}{rest}" for key in field.keys if _is_below(path, [prefix + name]))
 
 
 def _name_of(path: str) -> str:
+    """Return the five-character digest under which a fingerprint stores a path."""
     return f"{crc32(path.encode('utf-8', 'surrogatepass')) >> 12:05x}"
 
 
 def arguments_digest(args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
-    """A short digest of the content of a call's arguments."""
+    """Return the digest of all arguments of a call."""
     return Arguments(args, kwargs).digest
 
 
 def unpacked(
     function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]:
-    """The same call without `functools.partial`: what that holds are arguments as well."""
+    """Return the same call without `functools.partial`, whose bound values become ordinary arguments."""
     while isinstance(function, partial):
         args, kwargs = (*function.args, *args), {**function.keywords, **kwargs}
         function = function.func
@@ -265,61 +324,70 @@ def unpacked(
 
 
 def shown(args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
-    """The arguments as JSON has them, positional ones by number; without secret types and declared secrets."""
-    given = {str(name): value for name, value in _by_name(args, kwargs).items()}
-    return _without_secrets(given, {name: plain(value) for name, value in given.items()})
+    """Return the arguments as JSON data for display, by slot. Secret types and declared secrets are masked."""
+    value_by_slot = {str(slot): value for slot, value in _by_name(args, kwargs).items()}
+    return _without_secrets(value_by_slot, {slot: plain(value) for slot, value in value_by_slot.items()})
 
 
-def _without_secrets(given: dict[str, Any], data: dict[str, Any]) -> dict[str, Any]:
-    return masked(given, data) if any(map(schema_with_secrets, classes_in(given))) else data
+def _without_secrets(value_by_slot: dict[str, Any], data: dict[str, Any]) -> dict[str, Any]:
+    return masked(value_by_slot, data) if any(map(schema_with_secrets, classes_in(value_by_slot))) else data
 
 
 def serialized(args: tuple[Any, ...], kwargs: dict[str, Any], function: Callable[..., Any] | None) -> dict[str, Any]:
-    """As `shown`, but only the arguments that the user's serializers change, and as these write them."""
-    data, given = {}, _by_name(args, kwargs)
-    for slot, value in given.items():
+    """Return the arguments that the user's serializers change, as those serializers write them, by slot.
+
+    A serializer may encrypt a field, so stored text must use this form instead of that of `shown`. Secrets are masked
+    in the same way.
+    """
+    data, value_by_slot = {}, _by_name(args, kwargs)
+    for slot, value in value_by_slot.items():
         form = serialized_form(value, _declared_type(value, function, slot))
         if form is not value:
             data[str(slot)] = plain(form)
-    return _without_secrets({str(slot): value for slot, value in given.items()}, data)
+    return _without_secrets({str(slot): value for slot, value in value_by_slot.items()}, data)
 
 
 def is_last_encrypted(function: Callable[..., Any], args: tuple[Any, ...]) -> bool:
-    """Whether the last positional argument of a call may have a part that encrypts itself."""
+    """Return whether the last positional argument of a call may have a part that its serializer encrypts."""
     return may_be_encrypted(args[-1], _declared_type(args[-1], function, len(args) - 1))
 
 
 def _declared_type(value: Any, function: Callable[..., Any] | None, slot: int | str) -> Any:
-    """The annotation of the parameter that takes a value at this index or keyword."""
+    """Return the annotation of the parameter that receives the argument in a slot; `Any` if it is unknown."""
     if function is None or kind_of(value) in LIVE:
         return Any  # the type of a client or a session is not worth an import
     parameters = parameters_of(function)
     if isinstance(slot, int):
-        takers = [one for one in parameters if one.kind < Parameter.VAR_POSITIONAL][slot:]
-        takers += [one for one in parameters if one.kind is Parameter.VAR_POSITIONAL]
+        candidates = [parameter for parameter in parameters if parameter.kind < Parameter.VAR_POSITIONAL][slot:]
+        candidates += [parameter for parameter in parameters if parameter.kind is Parameter.VAR_POSITIONAL]
     else:
-        takers = [one for one in parameters if one.name == slot and one.kind in _BY_KEYWORD]
-        takers += [one for one in parameters if one.kind is Parameter.VAR_KEYWORD]
+        candidates = [parameter for parameter in parameters if parameter.name == slot and parameter.kind in _BY_KEYWORD]
+        candidates += [parameter for parameter in parameters if parameter.kind is Parameter.VAR_KEYWORD]
     try:
-        return Annotations(function).resolve(takers[0].name, "an argument") if takers else Any
-    except Exception:  # noqa: BLE001 - it may import a module, and nothing else needs the type of a step's parameter
+        return Annotations(function).resolve(candidates[0].name, "an argument") if candidates else Any
+    # Resolving may import a module, which can raise anything. The step itself does not need the type.
+    except Exception:  # noqa: BLE001
         return Any
 
 
 def with_serialized(parts: dict[str, Any], forms: dict[str, Any]) -> dict[str, Any]:
-    """The same parts, each taken from the serialized form of its argument if `forms` has that.
+    """Return the parts with each value taken from its argument's serialized form, if `forms` has that argument.
 
-    A path ends where that form does: the keys of an encrypted dict are encrypted too.
+    A path is shortened to where the serialized form ends, because the keys of an encrypted dict are secret too. So
+    ``card.number`` becomes ``card`` if the whole card is encrypted.
     """
-    found: dict[str, Any] = {}
+    value_by_path: dict[str, Any] = {}
     for path, value in parts.items():
         reached, part = _at(path, forms)
-        found |= {reached: part} if reached else {path: value}
-    return found
+        value_by_path |= {reached: part} if reached else {path: value}
+    return value_by_path
 
 
 def _at(path: str, value: Any) -> tuple[str, Any]:
-    """As much of a path as a value has, up to its first list, and the part there."""
+    """Follow a path into JSON data as far as possible, and return the path that was followed and the value there.
+
+    It stops at the first list: ``0.items[].price`` returns ``0.items`` and all items.
+    """
     reached = []
     for name in path.partition("[]")[0].split("."):
         if not isinstance(value, dict) or name not in value:
@@ -330,6 +398,7 @@ def _at(path: str, value: Any) -> tuple[str, Any]:
 
 
 def _by_name(args: Sequence[Any], kwargs: dict[str, Any]) -> dict[Any, Any]:
+    """Return the arguments by slot: an index for a positional argument, and otherwise the keyword."""
     return {**dict(enumerate(args)), **kwargs}
 
 
@@ -338,117 +407,153 @@ def _names_of(function: Callable[..., Any]) -> tuple[str, ...]:
 
 
 def named(function: Callable[..., Any], parts: dict[str, Any]) -> dict[str, Any]:
-    """The same parts by name, ``order.amount`` for ``0.amount``, without the secrets that parameters declare."""
+    """Return parts with parameter names in their paths, such as ``order.amount`` for ``0.amount``.
+
+    Values that the parameters' annotations declare as secret are masked.
+    """
     names, annotations = _names_of(function), Annotations(function)
-    found = {}
+    value_by_path = {}
     for path, value in parts.items():
-        first, *inner = path.partition("[")[0].split(".")
-        name = names[int(first)] if first.isdigit() and int(first) < len(names) else first
-        kind = annotations.resolvable(name).get(name, Any)
-        schema = schema_with_secrets(kind) if isinstance(kind, type) else secrets_of_type(kind)
-        is_secret = schema and any(is_declared_secret(schemas_at(schema, inner[:at])) for at in range(len(inner)))
-        shown = MASK if is_secret else hide(value, schema, schemas_at(schema or {}, inner))
-        found[name + path[len(first) :]] = shown
-    return found
+        slot, *field_names = path.partition("[")[0].split(".")
+        name = names[int(slot)] if slot.isdigit() and int(slot) < len(names) else slot
+        annotation = annotations.resolvable(name).get(name, Any)
+        schema = schema_with_secrets(annotation) if isinstance(annotation, type) else secrets_of_type(annotation)
+        is_secret = schema and any(
+            is_declared_secret(schemas_at(schema, field_names[:depth])) for depth in range(len(field_names))
+        )
+        visible = MASK if is_secret else hide(value, schema, schemas_at(schema or {}, field_names))
+        value_by_path[name + path[len(slot) :]] = visible
+    return value_by_path
 
 
 def titled(title: Title, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
-    """The title of a call."""
-    given = {**title.defaults, **dict(zip(_names_of(function), args, strict=False)), **kwargs}
-    return title.of({name: plain(given[name]) for name in title.names & given.keys()})
+    """Return the title of a call: the step's template, filled in with the arguments."""
+    value_by_name = {**title.defaults, **dict(zip(_names_of(function), args, strict=False)), **kwargs}
+    return title.of({name: plain(value_by_name[name]) for name in title.names & value_by_name.keys()})
 
 
 def excerpt(function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
-    """The serialized arguments of a call for people, by name: without secrets, and at most ARGUMENTS_BYTES as JSON."""
-    most, arguments = limits.ARGUMENTS_BYTES, shown(args, kwargs) | serialized(args, kwargs, function)
-    found: dict[str, Any] = redact(_cut(named(function, arguments), most), fully=True)
-    share = most // (2 * len(found) or 1)
-    for shorter in _SHORTER:
-        if _size(found) <= most:
-            return found
-        found = {name: one if _size(one) <= share else _cut(one, shorter) for name, one in found.items()}
-    return found if _size(found) <= most else _cut(found, 0)
+    """Return a call's arguments for people to read, by parameter name.
+
+    They are in serialized form, have no secrets, and are shortened to fit in `limits.ARGUMENTS_BYTES` as JSON.
+    """
+    max_bytes, arguments = limits.ARGUMENTS_BYTES, shown(args, kwargs) | serialized(args, kwargs, function)
+    value_by_name: dict[str, Any] = redact(_cut(named(function, arguments), max_bytes), fully=True)
+    # An argument that takes at most half of an equal share stays whole while the larger ones are cut.
+    fair_share = max_bytes // (2 * len(value_by_name) or 1)
+    for max_length in _SHORTER:
+        if _size(value_by_name) <= max_bytes:
+            return value_by_name
+        value_by_name = {
+            name: value if _size(value) <= fair_share else _cut(value, max_length)
+            for name, value in value_by_name.items()
+        }
+    return value_by_name if _size(value_by_name) <= max_bytes else _cut(value_by_name, 0)
 
 
 def _size(value: Any) -> int:
     return len(encode(value).encode())
 
 
-def _cut(value: Any, most: int) -> Any:
-    """JSON data with so much of each text, list and object; ``…`` stands for the rest. It can always be written."""
+def _cut(value: Any, max_length: int) -> Any:
+    """Return JSON data with each string, list and object cut to `max_length`, and ``…`` in place of the rest.
+
+    The result can always be encoded: lone surrogates are replaced, and NaN and infinity become strings.
+    """
     if isinstance(value, str):
-        text = value if len(value) <= most else f"{value[:most]}…"
+        text = value if len(value) <= max_length else f"{value[:max_length]}…"
         return text.encode("utf-8", "replace").decode()
     if isinstance(value, list):
-        return [_cut(one, most) for one in value[:most]] + ["…"] * (len(value) > most)
+        return [_cut(item, max_length) for item in value[:max_length]] + ["…"] * (len(value) > max_length)
     if isinstance(value, dict):
-        names = max(most, _NAME_CHARACTERS)
-        kept = {_cut(name, names): _cut(one, most) for name, one in islice(value.items(), most)}
-        return kept | ({"…": "…"} if len(value) > most else {})
+        max_key_length = max(max_length, _NAME_CHARACTERS)
+        shortened = {
+            _cut(name, max_key_length): _cut(child, max_length) for name, child in islice(value.items(), max_length)
+        }
+        return shortened | ({"…": "…"} if len(value) > max_length else {})
     return str(value) if isinstance(value, float) and not isfinite(value) else value
 
 
-def _is_below(path: str, defaults: Sequence[str]) -> bool:
-    return any(path == one or path.startswith((f"{one}.", f"{one}[")) for one in defaults)
+def _is_below(path: str, ancestors: Sequence[str]) -> bool:
+    """Return whether a path is one of the `ancestors`, or leads into one of them."""
+    return any(path == ancestor or path.startswith((f"{ancestor}.", f"{ancestor}[")) for ancestor in ancestors)
 
 
-def _digests(content: dict[Any, Any]) -> dict[str, tuple[str, str]]:
-    """Digests of the name and the value of each part of the arguments' content, by where it is."""
-    sums: dict[str, int] = {_COUNT: len(content)}
-    for name, value in content.items():
-        _sum_up(value, str(name), sums)
-    return {path: (_name_of(path), f"{value & 0xFFFFFF:06x}") for path, value in sums.items()}
+def _digests(data_by_slot: dict[Any, Any]) -> dict[str, tuple[str, str]]:
+    """Return (digest of the path, digest of the value) for each part of the arguments, by path.
+
+    Reading stops soon after `_PARTS` parts, so a longer result is incomplete.
+    """
+    checksum_by_path: dict[str, int] = {_COUNT: len(data_by_slot)}
+    for slot, value in data_by_slot.items():
+        _sum_up(value, str(slot), checksum_by_path)
+    return {path: (_name_of(path), f"{value & 0xFFFFFF:06x}") for path, value in checksum_by_path.items()}
 
 
-def _sum_up(value: Any, path: str, sums: dict[str, int]) -> None:
-    if len(sums) > _PARTS:
+def _sum_up(value: Any, path: str, checksum_by_path: dict[str, int]) -> None:
+    """Add the parts of some JSON data to the running checksums.
+
+    A dict is split by key, and a list is split only if it contains dicts. All items of a list share their paths.
+    """
+    if len(checksum_by_path) > _PARTS:
         return
     if type(value) is dict and value:
         for name, child in value.items():
-            _sum_up(child, f"{path}.{name}", sums)
+            _sum_up(child, f"{path}.{name}", checksum_by_path)
     elif type(value) is list and dict in map(type, value):
-        if len(value) < MANY or not _sum_up_together(value, f"{path}[]", sums):
+        if len(value) < MANY or not _sum_up_together(value, f"{path}[]", checksum_by_path):
             for child in value:
-                _sum_up(child, f"{path}[]", sums)
+                _sum_up(child, f"{path}[]", checksum_by_path)
     else:
-        sums[path] = crc32(repr(value).encode("utf-8", "surrogatepass"), sums.get(path, 0))
+        checksum_by_path[path] = crc32(repr(value).encode("utf-8", "surrogatepass"), checksum_by_path.get(path, 0))
 
 
-def _sum_up_together(values: list[Any], path: str, sums: dict[str, int]) -> bool:
-    """As `_sum_up` for each, by columns. False if keys such as ``a.b`` give two columns one path: then order counts."""
-    leaves: dict[str, list[Any]] = {}
+def _sum_up_together(values: list[Any], path: str, checksum_by_path: dict[str, int]) -> bool:
+    """Do what `_sum_up` does for each item of a long list, but a column at a time, which is faster.
+
+    Returns False, and adds nothing, if a key such as ``a.b`` gives two columns the same path. The checksum then depends
+    on the order of their values, so the caller must go item by item.
+    """
+    column_by_path: dict[str, list[Any]] = {}
     try:
-        _find_leaves(values, path, leaves)
+        _find_leaves(values, path, column_by_path)
     except IrregularError:
         return False
-    for where, column in leaves.items():
-        sums[where] = crc32("".join(map(repr, column)).encode("utf-8", "surrogatepass"), sums.get(where, 0))
+    for leaf_path, column in column_by_path.items():
+        checksum_by_path[leaf_path] = crc32(
+            "".join(map(repr, column)).encode("utf-8", "surrogatepass"), checksum_by_path.get(leaf_path, 0)
+        )
     return True
 
 
-def _find_leaves(values: list[Any], path: str, leaves: dict[str, list[Any]]) -> None:
+def _find_leaves(values: list[Any], path: str, column_by_path: dict[str, list[Any]]) -> None:
+    """Split values as `_sum_up` would, and collect the leaves of each path in a column.
+
+    Raises:
+        IrregularError: two columns have the same path.
+    """
     classes = set(map(type, values))
     if dict in classes:
-        dicts = [one for one in values if type(one) is dict]
-        values = [one for one in values if type(one) is not dict or not one]
+        dicts = [value for value in values if type(value) is dict]
+        values = [value for value in values if type(value) is not dict or not value]
         for name in dict.fromkeys(chain.from_iterable(dicts)):
-            if len(leaves) > _PARTS:
+            if len(column_by_path) > _PARTS:
                 return
-            _find_leaves([one[name] for one in dicts if name in one], f"{path}.{name}", leaves)
-    if list in classes and dict in map(type, flat([one for one in values if type(one) is list])):
-        have_dicts = [type(one) is list and dict in map(type, one) for one in values]
-        _find_leaves(flat(compress(values, have_dicts)), f"{path}[]", leaves)
+            _find_leaves([mapping[name] for mapping in dicts if name in mapping], f"{path}.{name}", column_by_path)
+    if list in classes and dict in map(type, flat([value for value in values if type(value) is list])):
+        have_dicts = [type(value) is list and dict in map(type, value) for value in values]
+        _find_leaves(flat(compress(values, have_dicts)), f"{path}[]", column_by_path)
         values = list(compress(values, map(not_, have_dicts)))
-    if values and leaves.setdefault(path, values) is not values:
+    if values and column_by_path.setdefault(path, values) is not values:
         raise IrregularError
 
 
 def _records(value: Any, path: str, depth: int = 0) -> Iterator[tuple[str, Any]]:
-    """The records in a value, each with the beginning of the paths of its fields."""
-    kind, before = kind_of(value), f"{path}." if path else ""
+    """Yield each model or dataclass in a value, with the prefix of its fields' paths, such as ``0.items[].``."""
+    kind, prefix = kind_of(value), f"{path}." if path else ""
     if depth > limits.JSON_DEPTH or kind == "set":
         return
     if kind == "record":
-        yield before, value
+        yield prefix, value
     for name, child in parts_of(value):
-        yield from _records(child, f"{path}[]" if kind == "sequence" else f"{before}{name}", depth + 1)
+        yield from _records(child, f"{path}[]" if kind == "sequence" else f"{prefix}{name}", depth + 1)

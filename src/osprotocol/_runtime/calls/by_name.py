@@ -1,7 +1,13 @@
-"""Compares the arguments of a call with a record by the names of their parameters, however they were passed.
+"""Compares a call's arguments with a record by parameter name, however they were passed.
 
-The details of a record name its arguments. Where the parts of its fingerprint do not tell them apart, each name has a
-digest of its own.
+The digests in `arguments.py` depend on the *spelling* of a call: which arguments are positional, and which are
+keywords. ``pay("ann", 5)`` and ``pay("ann", cents=5)`` have other digests, but are the same call. Names are also needed
+for `ignore_changes`, and to say which argument a deploy has changed.
+
+So a record lists the names of its arguments, each with a `Passing` that says where to find its digest. That is normally
+among the *parts* of the fingerprint, the digests of single arguments and fields. If the parts do not tell the arguments
+apart, each name has a digest of its own. Releases up to 0.3.0 recorded no names, so for their records this module tries
+the possible spellings.
 """
 
 from __future__ import annotations
@@ -18,16 +24,22 @@ from osprotocol._runtime.stored.fingerprints import Fingerprint, Passing
 from osprotocol._values.identity.content import as_json
 
 _CHARACTERS = 10
+"""The length of the digest that is stored with an argument's name."""
 _BY_POSITION = Passing()
 _BY_KEYWORD = Passing(is_keyword=True)
 
 
 def names_of(arguments: Arguments, parameters: ParameterNames, parts: str) -> dict[str, Passing] | None:
-    """Return the names for the records of a step's call, whose fingerprint has `parts`; None if it has no arguments."""
+    """Return the argument names to store in a step's records; None if the call has no arguments.
+
+    `parts` are those of the call's fingerprint. The names get digests of their own only if the fingerprint is not
+    enough: if it has no parts, or if arguments do not map one to one to names, as with ``*args``.
+    """
     args, kwargs = arguments.args, arguments.kwargs
     if not (args or kwargs):
         return None
-    is_single = len(args) == 1 and not kwargs  # so the digest of all arguments is its own
+    # The digest of all arguments is also the digest of a single positional argument.
+    is_single = len(args) == 1 and not kwargs
     if is_single and parameters.positional:
         return {parameters.positional[0]: _BY_POSITION}
     names = dict.fromkeys(parameters.positional[: len(args)], _BY_POSITION)
@@ -41,17 +53,20 @@ def names_of(arguments: Arguments, parameters: ParameterNames, parts: str) -> di
 
 
 def digests_of(data: Mapping[str, Any]) -> dict[str, str]:
-    """Return a digest of the JSON data of each argument."""
+    """Return a digest of each argument's JSON data, by name."""
     return {name: sha256(as_json(value)).hexdigest()[:_CHARACTERS] for name, value in data.items()}
 
 
 def names_with(digests: Mapping[str, str]) -> dict[str, Passing]:
-    """Return the names of arguments that each have a digest of their own."""
+    """Return the argument names to store, each with a digest of its own."""
     return {name: Passing(digest=digest) for name, digest in digests.items()}
 
 
 def with_equal_scalars(data: Mapping[str, Any], records: Iterable[Recorded]) -> Iterable[Recorded]:
-    """Drop the records that name one of these numbers or texts without its digest. It is a cheap first test."""
+    """Drop the records that certainly have another value for one of the integer or string arguments in `data`.
+
+    This is a cheap filter before the full comparison, and may keep records that differ.
+    """
     for name, value in data.items():
         if type(value) in (int, str):
             records = _with_scalar(name, value, records)
@@ -59,33 +74,41 @@ def with_equal_scalars(data: Mapping[str, Any], records: Iterable[Recorded]) -> 
 
 
 def _with_scalar(name: str, value: int | str, records: Iterable[Recorded]) -> list[Recorded]:
+    """Return the records in which the argument `name` may have this value."""
     digest = digests_of({name: value})[name]
-    part = part_of(value)
-    found = []
+    part_digest = part_of(value)
+    candidates = []
     for record in records:
         passing = (record.details.names or {}).get(name)
         may_be_equal = (
             passing is None
-            or part in record.fingerprint.parts
+            or part_digest in record.fingerprint.parts
             or (passing.digest or record.fingerprint.arguments).startswith(digest)
         )
         if may_be_equal:
-            found.append(record)
-    return found
+            candidates.append(record)
+    return candidates
 
 
-def spellings(parameters: ParameterNames, given: Mapping[str, Any]) -> Iterator[Arguments]:
-    """Yield each way to pass these arguments, by position or by keyword."""
-    leading = list(takewhile(given.__contains__, parameters.declared))
+def spellings(parameters: ParameterNames, value_by_name: Mapping[str, Any]) -> Iterator[Arguments]:
+    """Yield each way to pass these arguments, from the most positional arguments to none.
+
+    For ``pay(account, cents)``, that is ``("ann", 5)``, ``("ann", cents=5)`` and ``(account="ann", cents=5)``.
+    """
+    leading = list(takewhile(value_by_name.__contains__, parameters.declared))
     for count in range(len(leading), -1, -1):
-        keywords = dict(given)
+        keywords = dict(value_by_name)
         yield Arguments(tuple(map(keywords.pop, leading[:count])), keywords)
 
 
 def changed_names(
     arguments: Arguments, parameters: ParameterNames, recorded: Recorded, ignored: Collection[str]
 ) -> set[str] | None:
-    """Return the arguments that were changed, added or removed; None unless the record proves the others equal."""
+    """Return the names of the arguments that were changed, added or removed since a record was made.
+
+    Returns None if the record does not prove that all other arguments are equal. For a record without names, several
+    answers may fit. The one with the fewest names outside `ignored`, the step's `ignore_changes`, is chosen.
+    """
     call = _NamedCall(parameters, parameters.bind(arguments.args, arguments.kwargs), parameters.bind(*arguments.data))
     if recorded.details.names:
         return call.changed_since(recorded.fingerprint, recorded.details.names)
@@ -94,14 +117,20 @@ def changed_names(
 
 
 class _NamedCall(NamedTuple):
-    """The arguments of a call by name: as they were `given`, and as JSON `data`."""
+    """The arguments of a call by parameter name.
+
+    Attributes:
+        parameters: the parameters of the step's function.
+        given: the arguments as the code passed them.
+        data: the same arguments as JSON data.
+    """
 
     parameters: ParameterNames
     given: dict[str, Any]
     data: dict[str, Any]
 
     def changed_since(self, recorded: Fingerprint, names: Mapping[str, Passing]) -> set[str]:
-        """Return the arguments that differ from those of a record with names."""
+        """Return the names of the arguments that differ from those of a record that lists its `names`."""
         changed = self.given.keys() ^ names.keys()
         for index, (name, passing) in enumerate(names.items()):
             if name in self.given and not self._is_unchanged(recorded, name, passing, index):
@@ -109,36 +138,45 @@ class _NamedCall(NamedTuple):
         return changed
 
     def _is_unchanged(self, recorded: Fingerprint, name: str, passing: Passing, index: int) -> bool:
+        """Return whether an argument equals the recorded one, which was passed as `passing` says and at `index`."""
         if recorded.parts and not passing.digest:
             slot = name if passing.is_keyword else str(index)
             return bool(self._is_in(recorded, name, slot))
-        digest = passing.digest or recorded.arguments  # it was the only argument
+        # With neither parts nor a digest of its own, it was the only argument.
+        digest = passing.digest or recorded.arguments
         return digest.startswith(digests_of({name: self.data[name]})[name])
 
     def _is_in(self, recorded: Fingerprint, name: str, slot: str) -> bool | None:
+        """Return whether the record has this argument at an index or keyword; None if it has no part of it there."""
         return is_argument_in(recorded, slot, self.given[name], self.data[name])
 
     def guess_changes(self, recorded: Fingerprint, ignored: Collection[str]) -> Iterator[set[str]]:
-        """For a record without names, yield what has changed under each way of passing arguments that fits it."""
+        """Yield each set of changed arguments that would explain a record without names.
+
+        The guesses are that a deploy has added no argument, the ignored ones, all of them, or any single one. For
+        example, if ``pay("ann", 5)`` was recorded and the call is ``pay("ann", 5, note="x")``, leaving out ``note``
+        reproduces the record, so ``{"note"}`` is yielded. If no guess fits, the call counts as another call.
+        """
         given, declared = self.given, self.parameters.declared
-        count = count_in(recorded)
+        recorded_count = count_in(recorded)
         single_names = [{name} for name in declared if name in given]
         for added in (set(), given.keys() & ignored, set(given), *single_names):
-            if count in (None, len(given) - len(added)):
+            if recorded_count in (None, len(given) - len(added)):
                 yield from self._changes_besides(added, recorded)
         has_one_parameter = len(declared) == 1 and self.parameters.extra is None
-        if count is None and has_one_parameter and declared == tuple(given):
+        # If the function takes only one argument, nothing else can have changed.
+        if recorded_count is None and has_one_parameter and declared == tuple(given):
             yield set(given)
 
     def _changes_besides(self, added: set[str], recorded: Fingerprint) -> Iterator[set[str]]:
-        """Yield the guesses which assume that a deploy has added these arguments."""
+        """Assume that a deploy has `added` some arguments, and yield the changes under each spelling of the others."""
         order = tuple(name for name in self.parameters.declared if name not in added)
-        kept = {name: value for name, value in self.given.items() if name not in added}
+        older_arguments = {name: value for name, value in self.given.items() if name not in added}
         has_parts = count_in(recorded) is not None
-        for spelling in spellings(ParameterNames(order, (), "", None), kept):
+        for spelling in spellings(ParameterNames(order, (), "", None), older_arguments):
             slots = {name: str(index) for index, name in enumerate(order[: len(spelling.args)])}
-            found = {name: self._is_in(recorded, name, slots.get(name, name)) for name in kept}
+            is_equal_by_name = {name: self._is_in(recorded, name, slots.get(name, name)) for name in older_arguments}
             if spelling.differing(recorded) is None:
                 yield added
-            elif has_parts and None not in found.values():
-                yield added | {name for name, is_equal in found.items() if not is_equal}
+            elif has_parts and None not in is_equal_by_name.values():
+                yield added | {name for name, is_equal in is_equal_by_name.items() if not is_equal}

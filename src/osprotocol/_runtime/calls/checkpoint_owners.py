@@ -1,7 +1,12 @@
-"""Tells whether a stored checkpoint is of a call with the same arguments.
+"""Decides whether a stored checkpoint belongs to a call, so that the step may continue from it.
 
-The call is compared as with a record, but nothing is excused: neither `ignore_changes` nor a person's accept. Default
-values count too, since a page number means something else with another page size. A new parameter may have its default.
+A checkpoint is the progress that a long step has saved under its idempotency key, and its *owner* is the call that
+saved it. A call can keep that key although its arguments have changed. But "page 7" means something else for another
+query or page size. So the comparison is stricter than that with a journal record: neither `ignore_changes` nor a
+person's accept excuses a difference, and default values count too. Only a new parameter that has its default is
+allowed.
+
+A false match would make the step skip work. A false mismatch makes it start over.
 """
 
 from __future__ import annotations
@@ -20,45 +25,53 @@ from osprotocol._values.json import decode, encode
 
 
 def checkpoint_owner(call: DescribedStep, step_key: str) -> CheckpointOwner:
-    """Return what the checkpoint of a call stores about it."""
-    # Not the call's own digest, which may be that of a record with other arguments.
+    """Return what a checkpoint stores about its call: the digests of the arguments, and of the defaults in use."""
+    # `call.digest` may have been taken over from a record with other arguments, so compute the digest again.
     arguments, parts = call.arguments, call.arguments.parts()
     fingerprint = Fingerprint(arguments.digest, parts, call.fingerprint.identity or IdentityDigests())
     digest = with_names(format_fingerprint(fingerprint), names_of(arguments, call.definition.parameters, parts))
-    given = _given(call)
-    defaults = {name: _digest_of(value) for name, value in _defaults(call).items() if name not in given}
+    passed = _given(call)
+    defaults = {name: _digest_of(value) for name, value in _defaults(call).items() if name not in passed}
     return CheckpointOwner(step_key, call.position, call.name, digest, encode(defaults))
 
 
 def is_checkpoint_of(checkpoint: CheckpointRow, call: DescribedStep) -> bool:
-    """Return whether the function gets the same values in a call as in the one that has saved a checkpoint."""
+    """Return whether a call gives the step's function the same values as the call that saved a checkpoint."""
     saved = Recorded("step", checkpoint.step, checkpoint.arguments)
     used_defaults: dict[str, str] = decode(checkpoint.defaults)
     values = _defaults(call) | _given(call)
-    keeps_defaults = all(_digest_of(values[name]) == old for name, old in used_defaults.items() if name in values)
+    keeps_defaults = all(
+        _digest_of(values[name]) == saved_digest for name, saved_digest in used_defaults.items() if name in values
+    )
     has_same_values = keeps_defaults and _keeps_arguments(call, saved, used_defaults)
     return checkpoint.step == call.name and has_same_values and _keeps_captured_state(call, saved)
 
 
 def _keeps_arguments(call: DescribedStep, saved: Recorded, used_defaults: Mapping[str, str]) -> bool:
-    """Return whether each argument is as it was, or is passed only now, and has the value of a default."""
+    """Return whether each argument is unchanged, or is newly passed and equals its parameter's default.
+
+    `used_defaults` has the parameters that the saved call left at their defaults. The caller has already compared
+    those.
+    """
     if call.arguments.differing(saved.fingerprint) is None:
         return True
-    changed, given, defaults = call.changed(saved), _given(call), _defaults(call)
+    changed, passed, defaults = call.changed(saved), _given(call), _defaults(call)
     if changed is None or not changed.isdisjoint(saved.details.names or ()):
         return False
     new_parameters = changed.difference(used_defaults)
-    return all(name in defaults and _digest_of(given[name]) == _digest_of(defaults[name]) for name in new_parameters)
+    return all(name in defaults and _digest_of(passed[name]) == _digest_of(defaults[name]) for name in new_parameters)
 
 
 def _keeps_captured_state(call: DescribedStep, saved: Recorded) -> bool:
-    """Return whether its closure and the attributes of its objects are as they were."""
-    # Empty also for objects that exist outside the run, such as a client, whose attributes change all the time.
-    now, before = call.identify().stable, saved.fingerprint.identity or IdentityDigests()
-    return not now or now == before.held + before.attributes
+    """Return whether the step's closure and the attributes of its objects are the same as in the saved call."""
+    # The current digest is also empty if the call has an object that exists outside the run, such as a client. Its
+    # attributes change all the time, so nothing is compared then.
+    current, saved_digests = call.identify().stable, saved.fingerprint.identity or IdentityDigests()
+    return not current or current == saved_digests.held + saved_digests.attributes
 
 
 def _given(call: DescribedStep) -> dict[str, Any]:
+    """Return the arguments that the code has passed, by parameter name."""
     return call.definition.parameters.bind(*call.original_arguments)
 
 

@@ -1,4 +1,10 @@
-"""The digests of the input with which code starts a run, and whether a stored input is the same."""
+"""Computes the digest of the input with which a workflow starts another run, and compares such inputs.
+
+A replay recognizes a `ctx.run` or `ctx.start` by this digest. The digest changes if a deploy adds a field with a
+default to the input's type, although the call is the same. But unlike a step's arguments, the input is stored with the
+started run, so `is_same_input` can load it with the current types and compare the values. If that wrongly finds a
+difference, a replay stops with a mismatch, and a retry may start a second run.
+"""
 
 from __future__ import annotations
 
@@ -19,16 +25,20 @@ from osprotocol.workflow import Workflow
 
 
 class StoredInput(NamedTuple):
-    """The input of an existing run."""
+    """The input of an existing run, as the store has it."""
 
     json: str
     digest: str  # the run's `input_digest`, which `Parameters.load` needs to read the JSON
 
 
 def child_digest(workflow: Workflow[..., Any], data: bytes, start_key: str | None = None) -> str:
-    """Return the digest of a run's input: of its JSON, and of the types that the JSON omits."""
+    """Return the fingerprint of a call that starts a run, as stored text.
+
+    It covers the JSON of the input `data`, and the types that the JSON omits. `start_key` is the digest of the
+    idempotency key of a `ctx.start`, and None for a `ctx.run`.
+    """
     if workflow.parameters.has_sets:
-        content = Content()  # the JSON of a set has a different order in each process
+        content = Content()  # The JSON of a set may have another order in each process, so digest the loaded values.
         arguments = arguments_digest((content.read(workflow.parameters.load(data)),), {})
         kinds = arguments_digest((sorted(map(repr, content.types)),), {})
     else:
@@ -39,29 +49,45 @@ def child_digest(workflow: Workflow[..., Any], data: bytes, start_key: str | Non
 
 
 def old_child_digest(data: bytes) -> str:
-    """Return the digest that release 62416b8 computed."""
+    """Return the digest of the input's JSON without type metadata, which is all that release 62416b8 recorded."""
     return arguments_digest((without_metadata(data).decode(),), {})
 
 
 def is_same_input(recorded: Recorded, stored: StoredInput | None, workflow: Workflow[..., Any], data: bytes) -> bool:
-    """Return whether the `stored` input of a record's run is `data` under the current types."""
+    """Return whether a recorded call started its run with the same input, as the current types read it.
+
+    Args:
+        recorded: the record of the `ctx.run` or `ctx.start`.
+        stored: the input of the run that it started; None if that run was deleted.
+        workflow: the workflow that the code starts.
+        data: the input that the code passes.
+    """
+    # Releases up to 0.3.0 did not sort the sets in an input, so try that form first.
     if isinstance(data, Reordered):
-        old = data.former
-        digests = child_digest(workflow, old), old_child_digest(old), first_release.child_digest(without_metadata(old))
-        of_input = format_fingerprint(recorded.fingerprint._replace(start_key=None))
-        if of_input in digests or is_same_input(recorded, stored, workflow, old):
+        unsorted = data.former
+        digests = (
+            child_digest(workflow, unsorted),
+            old_child_digest(unsorted),
+            first_release.child_digest(without_metadata(unsorted)),
+        )
+        recorded_digest = format_fingerprint(recorded.fingerprint._replace(start_key=None))
+        if recorded_digest in digests or is_same_input(recorded, stored, workflow, unsorted):
             return True
     with suppress(InvalidValueError):
-        cells = _by_cells(workflow.parameters.load(data))
-        if stored and cells and cells == _by_cells(workflow.parameters.load(*stored)):
+        portable_content = _by_cells(workflow.parameters.load(data))
+        if stored and portable_content and portable_content == _by_cells(workflow.parameters.load(*stored)):
             return True
+        # Release 0.1 stored no type metadata, so only the JSON of its inputs can be compared.
         exactly = not recorded.has_old_digest
         return bool(stored and workflow.parameters.is_same(*stored, data, as_written=True, exactly=exactly))
     return False
 
 
 def _by_cells(arguments: Any) -> tuple[bytes, list[str]] | None:
-    """Return the content and the types of an input whose stored form depends on versions; None for any other."""
+    """Return an input's content and types in a form that does not depend on the versions of libraries.
+
+    Returns None unless the input has a value that needs this, such as a data frame.
+    """
     content = Content(is_portable=True)
     text = as_json(content.read(arguments))
     return (text, sorted(map(repr, content.types))) if content.has_legacy_digest else None

@@ -1,4 +1,11 @@
-"""Compares the input with which a workflow starts a task with a recorded one, argument by argument."""
+"""Finds which arguments have changed when a workflow starts a task with another input than the recorded one.
+
+A task is a step that runs as a run of its own, and its input is a JSON object with one field for each parameter. That
+input includes defaults, so a deploy that adds a parameter or changes a default changes the input's digest, although the
+calling code is the same. Comparing argument by argument lets such a call keep its record, and makes `ignore_changes`
+work for tasks. If an argument wrongly counts as changed, a replay stops with a mismatch, and a retry may start the task
+again.
+"""
 
 from __future__ import annotations
 
@@ -17,62 +24,98 @@ from osprotocol.workflow import Workflow
 
 
 def input_names(data: bytes) -> dict[str, Passing]:
-    """Return the names, with a digest of each argument. The task's own run may be deleted before its caller ends."""
+    """Return the names of a task's arguments, each with its digest, for the caller's record.
+
+    The record needs its own digests, because the task's run may be deleted before its caller ends.
+    """
     return names_with(_digests(data))
 
 
 def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, stored: str | None) -> set[str] | None:
-    """Return the arguments that were changed, added or removed; None if nothing tells.
+    """Return the names of the arguments that were changed, added or removed; None if that cannot be known.
 
-    The `stored` input of the record's run is read with the current types, so that a new default is no change.
+    Stored values are read with the current types. So if ``send(to="ann")`` was recorded and a deploy adds the parameter
+    ``urgent=False``, nothing has changed.
+
+    Args:
+        task: the task that the code starts.
+        data: the input that the code passes.
+        recorded: the record of the earlier call.
+        stored: the input of the run that the earlier call started; None if that run was deleted.
     """
-    now, old, new = _digests(data), decode(stored or "null"), decode(data)
-    known = _recorded_digests(recorded, old)
-    if known is None:
+    current_digests, stored_arguments, current_arguments = _digests(data), decode(stored or "null"), decode(data)
+    recorded_digests = _recorded_digests(recorded, stored_arguments)
+    if recorded_digests is None:
         return None
-    changed = {name for name in now.keys() | known.keys() if now.get(name) != known.get(name)}
-    before, after = _members(stored or ""), _members(data)
-    swapped = {name for name in (before.keys() & after.keys()) - changed if before[name] != after[name]}
-    for name in changed & new.keys():
-        is_known = name not in known or (isinstance(old, dict) and name in old)
-        if is_known and _is_same_with(task, data, name, {name: old[name]} if name in known else {}):
+    changed = {
+        name
+        for name in current_digests.keys() | recorded_digests.keys()
+        if current_digests.get(name) != recorded_digests.get(name)
+    }
+    # Two members of a union may have the same JSON, so an equal digest does not rule out another class.
+    stored_layouts, current_layouts = _members(stored or ""), _members(data)
+    with_other_class = {
+        name
+        for name in (stored_layouts.keys() & current_layouts.keys()) - changed
+        if stored_layouts[name] != current_layouts[name]
+    }
+    # An argument is unchanged after all if its stored value, or its absence, loads as the current value.
+    for name in changed & current_arguments.keys():
+        can_rebuild = name not in recorded_digests or (isinstance(stored_arguments, dict) and name in stored_arguments)
+        if can_rebuild and _is_same_with(
+            task, data, name, {name: stored_arguments[name]} if name in recorded_digests else {}
+        ):
             changed.remove(name)
-    return changed | swapped
+    return changed | with_other_class
 
 
 def _recorded_digests(recorded: Recorded, stored: Any) -> dict[str, str] | None:
-    """Return the digest of each argument: from the record, else from its run's input; None if neither has them."""
+    """Return each argument's digest from the record, or else from its run's `stored` input; None if neither has it."""
     if recorded.details.names is not None:
         return {name: passing.digest for name, passing in recorded.details.names.items()}
     return _digests(encode(stored)) if isinstance(stored, dict) else None
 
 
 def _members(data: str | bytes) -> dict[str, Layout]:
-    """Return the layouts of the arguments that hold a member of a union, whose class their JSON does not tell."""
-    written = provenance_of(data)
-    layouts = written.layout.get(KEYS, {})
-    return {name: one for name, one in layouts.items() if any(repr(rival) in repr(one) for rival in written.rivals)}
+    """Return which classes each argument contains, for the arguments with a union that JSON alone leaves ambiguous."""
+    provenance = provenance_of(data)
+    layouts = provenance.layout.get(KEYS, {})
+    return {
+        name: layout
+        for name, layout in layouts.items()
+        if any(repr(rival) in repr(layout) for rival in provenance.rivals)
+    }
 
 
 def differs_by_defaults(workflow: Workflow[..., Any], data: bytes, recorded: Recorded, stored: str | None) -> bool:
-    """Return whether each changed argument has its default now, or no parameter. A stored input includes defaults."""
+    """Return whether the input has changed, but only in arguments that have their default now or were removed.
+
+    A stored input includes defaults, so the caller may never have passed those arguments. The parameters are those of
+    `changed_inputs`.
+    """
     changed = changed_inputs(workflow, data, recorded, stored) or ()
     return bool(changed) and all(_is_same_with(workflow, data, name, {}) for name in changed)
 
 
-def _is_same_with(workflow: Workflow[..., Any], data: bytes, name: str, instead: dict[str, Any]) -> bool:
-    fields = {other: value for other, value in decode(data).items() if other != name} | instead
+def _is_same_with(workflow: Workflow[..., Any], data: bytes, name: str, replacement: dict[str, Any]) -> bool:
+    """Return whether the argument `name` keeps its value if its field is replaced and the input is loaded again.
+
+    `replacement` is ``{name: value}``, or empty to leave the field out, so that the parameter takes its default.
+    """
+    fields = {other: value for other, value in decode(data).items() if other != name} | replacement
     with suppress(InvalidValueError):
-        again = workflow.parameters.dump(*workflow.parameters.load(encode(fields)), lambda what, losses: None)
-        return _digests(again).get(name) == _digests(data).get(name)
+        reloaded = workflow.parameters.dump(*workflow.parameters.load(encode(fields)), lambda what, losses: None)
+        return _digests(reloaded).get(name) == _digests(data).get(name)
     return False
 
 
 def without_spelling(data: str | bytes) -> bytes:
-    """Return an input without the note of how many arguments were passed by position."""
+    """Return an input without the field that says how many arguments were passed by position."""
     text = data.encode() if isinstance(data, str) else data
+    # That field comes last. The text is edited in place, because decoding it would drop the type metadata.
     return re.sub(rb',"%s":\d+(?=}\s*$)' % POSITIONAL.encode(), b"", text)
 
 
 def _digests(data: str | bytes) -> dict[str, str]:
+    """Return the digest of each argument in an input, by name."""
     return digests_of({name: value for name, value in decode(data).items() if name != POSITIONAL})

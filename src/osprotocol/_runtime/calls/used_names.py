@@ -1,4 +1,13 @@
-"""Finds the names that a workflow's code uses. `_introspection/references.py` has the search and its limits."""
+"""Guesses which steps and workflows a workflow's code can still call, and whether it uses `ctx.patched`.
+
+Suppose the journal has the step ``charge`` where the code calls ``bill``. If the code does not mention ``charge``
+anywhere, the step may have been renamed, and a person may accept the record for ``bill``. Otherwise the call of
+``charge`` may still come, and needs that record.
+
+A name that is wrongly found means that no ``accept`` is offered. A name that is missed, such as a computed one, may let
+another call get the record. `_introspection/references.py` does the search; this module supplies the classes that it
+cannot import.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +21,7 @@ from osprotocol._values.inspection.kinds import attributes_of, kind_of
 from osprotocol.workflow import Workflow
 
 _uses_patches: WeakKeyDictionary[Workflow[..., Any], bool] = WeakKeyDictionary()
+"""The cached answers of `uses_patches`."""
 
 
 def names_used(function: Callable[..., Any], scope: Scope, skipped: str) -> set[str]:
@@ -20,11 +30,12 @@ def names_used(function: Callable[..., Any], scope: Scope, skipped: str) -> set[
 
 
 def uses_patches(workflow: Workflow[..., Any]) -> bool:
-    """Return whether a workflow's code refers to `ctx.patched`."""
+    """Return whether a workflow's code seems to call `ctx.patched`. Any use of the name ``patched`` counts."""
     if workflow not in _uses_patches:
         _uses_patches[workflow] = "patched" in names_used(workflow.function, Scope(workflow.function), "")
     return _uses_patches[workflow]
 
 
 def _attributes_unless_data(value: object) -> Mapping[str, Any] | None:
+    """Return the attributes of an object, model or callable; None for other values, such as containers."""
     return attributes_of(value) if kind_of(value) in ("object", "record", "callable") else None
