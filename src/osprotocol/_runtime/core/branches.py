@@ -1,4 +1,15 @@
-"""The branches of a run's code, and the positions that caused an error."""
+"""The branches of a workflow's code, the groups that they form, and the futures that they wait on.
+
+A *branch* is one asyncio task of an attempt: the workflow's function, or one member of a *group* (a `ctx.gather`, a
+`ctx.map`, or a *race*, which is a `ctx.first`). Each branch numbers its own operations, so positions do not depend on
+the order in which branches run. *Hosted code* runs inside `ctx.host` and creates its own tasks. Those tasks are not
+branches, but each operation that they call gets a branch and a group of its own.
+
+A group is *stopped* when one of its branches fails or wins the race. The other branches then start nothing new, until
+each has received one `CancelledError` and may run its cleanup. This module holds that state, and `groups.py` has the
+rules. It also has `stack_of`, which finds the frames of a branch, and `causes_of`, which finds the operations behind an
+error.
+"""
 
 from __future__ import annotations
 
@@ -19,21 +30,22 @@ from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._runtime.stored.fingerprints import IdenticalCall
 
 BESIDE = "__osp_beside__"
-"""An attribute of the error of a gather: the positions of the failures after which its other branches cleaned up.
-An error that has left blocks of `ctx.saga` also has their positions there."""
+"""The name of an exception attribute that lists further positions for `causes_of`. On the error of a gather, these are
+the failures after which its other branches cleaned up. An error that has left blocks of `ctx.saga` also lists their
+positions."""
 
 
 _SHIELDED = ("ctx.step", "ctx.start")
-"""A stop does not interrupt these in a cleanup block. Waits may never end, so it does interrupt those."""
+"""The operations that a stop does not interrupt in a cleanup block. It does interrupt waits, which may never end."""
 
 
 class Wait(asyncio.Future[Any]):
-    """The future that a branch waits on. It is resolved through the scheduler, which counts runnable branches.
+    """The future that a branch waits on. Resolve it only through the `Scheduler`, which counts runnable branches.
 
     Attributes:
-        position: of the operation whose outcome it is, if it is one.
-        is_queued: that outcome is in the journal, and waits for its turn.
-        due_at: when a timer resolves it; 0 if none does.
+        position: the position of the operation whose outcome is awaited; None for any other wait.
+        is_queued: the outcome is in the journal, and waits for its turn to be delivered.
+        due_at: when a timer resolves the wait; 0 if it has no timer.
     """
 
     position: str | None = None
@@ -41,12 +53,16 @@ class Wait(asyncio.Future[Any]):
     due_at = 0
 
     def expect_at(self, at: int) -> None:
-        """Note when its timer ends."""
+        """Set when the wait's timer ends."""
         self.due_at = at
 
 
 class Join(Wait):
-    """The wait of a branch for the branches of its group. `close_group` lets no more start, and returns them."""
+    """The wait of a branch for the branches of a group that it has started.
+
+    Attributes:
+        close_group: keeps the group from starting more branches, and returns those that have started.
+    """
 
     def __init__(self, close_group: Callable[[], list[Branch]]) -> None:
         super().__init__()
@@ -54,46 +70,68 @@ class Join(Wait):
 
 
 class StopWait(Wait):
-    """The wait of a branch whose step was told to stop, and has. Only the run's timeout or cancel ends it."""
+    """The wait of a branch whose step has ended on its stop signal. Only the run's timeout or cancel ends the wait."""
 
 
 class RollbackWait(Wait):
-    """The wait of code that leaves a block of `ctx.saga` for its undos. It outlasts a cancel."""
+    """The wait for the undos of a `ctx.saga` block that the code is leaving. The wait outlasts a cancel."""
 
 
 class HostedCode(Protocol):
-    """The code of a `ctx.host`, which creates its own tasks; see `hosting/hosted.py`."""
+    """What the interpreter needs of the code inside a `ctx.host`. `hosting/hosted.py` implements it.
+
+    Attributes:
+        claim: the claim of the attempt that hosts the code.
+        tasks: the tasks of the code, except those inside steps.
+        may_continue: during a replay, the code may call another operation without receiving an outcome first.
+        is_over: the `ctx.host` call has ended.
+    """
 
     claim: Claim
     tasks: WeakSet[asyncio.Task[Any]]
     may_continue: bool
     is_over: bool
 
-    async def perform(self, call: CallSite, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any) -> Any: ...
-    def branch_for(self, call: CallSite) -> Branch: ...
-    def renumber(self, missing: Recorded) -> bool: ...
-    def catches_up(self) -> bool: ...
-    def stop(self) -> None: ...
+    async def perform(self, call: CallSite, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any) -> Any:
+        """Execute an operation for one of the code's tasks in a new branch, and return its result."""
+
+    def branch_for(self, call: CallSite) -> Branch:
+        """Return a branch that supplies the position of an operation that returns its result immediately."""
+
+    def renumber(self, missing: Recorded) -> bool:
+        """Assign an unclaimed record to an edited call of the code, and return whether there is such a call."""
+
+    def catches_up(self) -> bool:
+        """Hold the attempt briefly if the tasks have yet to react to an outcome, and return whether it is held."""
+
+    def stop(self) -> None:
+        """Cancel the code, because a group has stopped the branch that waits for it."""
 
 
 hosted_code: ContextVar[HostedCode | None] = ContextVar("osprotocol_hosting", default=None)
-"""The `ctx.host` whose code runs in this task, if the task is not one of the attempt's branches."""
+"""The hosted code that the current task belongs to. It matters only if the task is not one of the attempt's
+branches."""
 
 
 class BranchGroup:
     """Branches that can stop each other: those of a gather, a map or a race.
 
     Attributes:
-        position: of the group; for an operation of hosted code, of that operation.
-        cleans_up: it was stopped, and its branches run their cleanup.
-        stops: after the first failure, the other branches start nothing new.
-        is_race: after the first outcome of any kind, what the other branches wait for is withdrawn.
+        position: the position of the group. For an operation of hosted code, the position of that operation.
+        size: the number of branches.
+        stops: the first failure of a branch stops the group.
+        is_race: the first outcome of any kind stops the group, and what the other branches wait for is withdrawn.
+        is_stopped: the branches may start nothing new.
+        cleans_up: the group is stopped, and its branches may run their cleanup. It is false in the replay of a stop
+            that a release up to 0.2.0 recorded.
+        failure: the error that stopped the group, if one did.
+        failing: the number of failures that are recorded, but not delivered to their branches yet.
+        winner: the index of the branch that won the race with a result; None if no branch has.
         held_back: in a retry, the prefixes of the branches that wait to lose this race again.
-        winner: the number of the branch with that outcome.
-        lag: in a race, how late the last outcome was delivered, in microseconds.
-        event: the number of the event that recorded that outcome.
-        has_code: one of several branches is more than a single operation.
-        is_rollback: its only branch runs the undos of a `ctx.saga`.
+        lag: in a race, how many microseconds after it happened the last outcome was delivered; see `outcome_queue.py`.
+        event: the number of the event that recorded that last outcome.
+        has_code: the group has several branches, and at least one of them is more than a single operation.
+        is_rollback: the group's only branch runs the undos of a `ctx.saga`.
         is_map: each branch is the call for one item of a `ctx.map`.
         indexes: for each branch of a gather or map, the index of its outcome among the results; None in other groups.
     """
@@ -111,20 +149,20 @@ class BranchGroup:
         self.is_stopped = self.cleans_up = self.has_code = False
 
     def note_stop(self, *, cleans_up: bool) -> None:
-        """Let its branches start nothing new."""
+        """Mark the group as stopped, so that its branches start nothing new."""
         self.is_stopped, self.cleans_up = True, cleans_up
 
     def inherit_cause(self, is_race: bool, failure: BaseException | None) -> None:
-        """Take over why the hosted code around it is stopped."""
+        """Copy to the group of a hosted operation why the hosted code is stopped: a lost race, or a `failure`."""
         self.is_race, self.failure = is_race, failure
 
     def note_lag(self, lag: int, event: int) -> None:
-        """Note how late the outcome that an event records is delivered."""
+        """Store how late the race's newest outcome is delivered, and the number of the event that records it."""
         self.lag, self.event = lag, event
 
 
 class Withdrawn(Exception):
-    """A step was cancelled because the code that called it no longer waits for it."""
+    """The error of a step that was cancelled because the code that called it no longer waits for it."""
 
     def __str__(self) -> str:
         return "the code that asked for the step does not wait for it any more"
@@ -133,40 +171,55 @@ class Withdrawn(Exception):
 class EndedWait(NamedTuple):
     """A wait of a branch in a `ctx.first`, whose outcome the branch has received."""
 
-    number: int  # of the wait among the branch's operations
+    number: int  # The wait's number among the operations of the branch.
     ended_at: int
 
 
 class OuterLevel(NamedTuple):
-    """Where a branch was when it entered a block of `ctx.saga`, and so where it continues after the block."""
+    """Where a branch was when it entered a `ctx.saga` block, and so where it continues after the block."""
 
-    prefix: str  # of the positions around the block
-    operations: int  # how many the branch had called under that prefix, including the block
+    prefix: str  # The prefix of the positions outside the block.
+    operations: int  # How many operations the branch had called under that prefix, including the block.
 
 
 class StopEffect(NamedTuple):
     """What the stop of a group means for the current operation of one of its branches."""
 
-    is_shielded: bool  # the operation continues
-    handles_cancel: bool  # the code has to get the cancel, even if the operation ends by itself
+    is_shielded: bool  # The operation continues in spite of the stop.
+    handles_cancel: bool  # The code must receive the cancel, even if the operation ends by itself.
 
 
 @dataclass(slots=True, eq=False, repr=False)
 class Branch:
-    """One thread of execution in a run's code: the workflow itself, or a coroutine in a gather.
+    """One thread of execution in a run's code: the workflow's function, or a member of a group.
 
     Attributes:
-        coroutine: all that its task runs, once that has begun.
-        calling_task: the task of hosted code for which it performs an operation.
-        code: the user's coroutine that it runs in a group; None if it is just one operation.
-        operation: the name of the last operation that it has called.
-        handles_cancel: it was stopped, and that operation is inside a block that cleans up.
-        is_shielded: it was stopped, but that operation is already part of a cleanup, and continues.
-        cancelled_at: the position at which it got its cancel. From then on, the groups around it do not affect it.
-        hosted: the `ctx.host` that it waits for.
-        last_wait: in a `ctx.first`, its last operation that was a wait.
-        identical_calls: return the twins that the records of its steps carry.
-        outside: for each block of `ctx.saga` that it is in, from the outermost, where it was around that block.
+        prefix: what the positions of the branch's operations begin with, such as ``3.2.``; empty for the root. It is
+            longer while the branch is inside a `ctx.saga` block.
+        parent: the branch that started the group; None for the root.
+        group: the `BranchGroup` that the branch belongs to; None for the root.
+        identical_calls: functions that return the marks to store in the records of the branch's steps. A replay uses
+            the marks to distinguish identical calls of hosted code.
+        coroutine: the outermost coroutine that the driver runs for the branch; None until the task has begun.
+        calling_task: the task of hosted code for which the branch performs an operation.
+        count: how many operations the branch has called under its current `prefix`.
+        code: the user's coroutine that the branch runs in a group; None for the root, and for a branch that is a single
+            operation.
+        operation: the name of the last operation that the branch has called, such as ``ctx.step``.
+        cancelled_at: the position at which the stopped branch received its cancel; empty before that. From then on, the
+            groups around the branch do not affect it.
+        handles_cancel: the branch is stopped, and its current operation is inside a block that cleans up. So the code
+            receives the cancel instead of the operation's outcome.
+        is_shielded: the branch is stopped, but its current operation continues, usually because it is part of a
+            cleanup.
+        is_withdrawn: the branch's step was cancelled because no code waits for it any more.
+        hosted: the hosted code that the branch waits for in `ctx.host`.
+        last_wait: in a race, the branch's last operation that was a wait.
+        outside: for each `ctx.saga` block that the branch is in, outermost first, where the branch continues afterward.
+        task: the asyncio task that runs the branch.
+        wait: the wait on which the branch is suspended.
+        step: the step that the branch is executing.
+        is_foreign: the branch awaits something other than a context operation.
     """
 
     prefix: str
@@ -185,32 +238,36 @@ class Branch:
     hosted: HostedCode | None = None
     last_wait: EndedWait | None = None
     outside: tuple[OuterLevel, ...] = ()
-    # These belong to the scheduler.
+    # Only the scheduler assigns the following fields.
     task: asyncio.Task[Any] | None = None
     wait: Wait | None = None
     step: StepRef | None = None
     is_foreign: bool = False
 
     def next_position(self) -> str:
+        """Allocate and return the position of the branch's next operation."""
         self.count += 1
         return f"{self.prefix}{self.count}"
 
     def move_to(self, position: str) -> None:
-        """Begin again as the branch whose first operation has that position."""
+        """Renumber the branch, so that its next operation gets `position`, which must end in ``.1``."""
         self.prefix, self.count = position[:-1], 0
 
     def return_position(self) -> None:
-        """Take back `next_position`, so that its next operation gets the same one."""
+        """Undo `next_position`, so that the next operation gets the same position."""
         self.count -= 1
 
     def enter_block(self, prefix: str) -> None:
-        """Give its next operations positions inside its newest one."""
+        """Enter a `ctx.saga` block, whose operations are numbered from 1 under a `prefix` of their own."""
         self.outside += (OuterLevel(self.prefix, self.count),)
         self.prefix, self.count = prefix, 0
         self.last_wait = None
 
     def leave_block(self) -> None:
-        """Continue after the innermost block. If it got its cancel in there, what follows is still its cleanup."""
+        """Leave the innermost `ctx.saga` block, and continue the numbering outside of it.
+
+        If the branch received its cancel inside the block, what follows the block is still its cleanup.
+        """
         was_cancelled_inside = self.cancelled_at.startswith(self.prefix)
         self.prefix, self.count = self.outside[-1]
         self.outside = self.outside[:-1]
@@ -220,49 +277,49 @@ class Branch:
 
     @property
     def own_prefix(self) -> str:
-        """Its `prefix` outside of all blocks."""
+        """The branch's `prefix` outside of all `ctx.saga` blocks."""
         return self.outside[0].prefix if self.outside else self.prefix
 
     @property
     def rolls_back(self) -> bool:
-        """Whether it runs the undos of a `ctx.saga`."""
+        """Whether the branch runs the undos of a `ctx.saga`."""
         return self.group is not None and self.group.is_rollback
 
     def begin(self, coroutine: Coroutine[Any, Any, Any]) -> None:
-        """Note what its task has begun to run."""
+        """Store the coroutine that the branch's task has begun to run."""
         self.coroutine = coroutine
 
     def run_code(self, code: Coroutine[Any, Any, Any]) -> None:
-        """Note that it runs the user's coroutine, and not just one operation."""
+        """Note that the branch runs a coroutine of the user, and not just a single operation."""
         self.code = code
 
     def note_operation(self, name: str) -> None:
-        """Note which operation it calls."""
+        """Store the name of the operation that the branch is calling."""
         self.operation = name
 
     def serve(self, task: asyncio.Task[Any] | None) -> None:
-        """Note the task of hosted code that waits for its operation."""
+        """Set the task of hosted code that waits for the branch's operation; None once no task does."""
         self.calling_task = task
 
     def host(self, hosted: HostedCode | None) -> None:
-        """Note the `ctx.host` that it waits for, or that this has ended."""
+        """Set the hosted code that the branch waits for; None once that code has ended."""
         self.hosted = hosted
 
     def add_identical_calls(self, identical_calls: tuple[Callable[[], IdenticalCall], ...]) -> None:
-        """Let the records of its steps carry further twins."""
+        """Add marks of identical calls, to be stored in the records of the branch's steps."""
         self.identical_calls += identical_calls
 
     def note_wait(self, ended_at: int) -> None:
-        """Note that its newest operation was a wait in a `ctx.first`."""
+        """Note that the branch's newest operation was a wait in a race, and when that wait ended."""
         self.last_wait = EndedWait(self.count, ended_at)
 
     @property
     def may_be_shielded(self) -> bool:
-        """Whether it was stopped, and its newest operation would continue in a cleanup block."""
+        """Whether the branch is stopped, and its newest operation is of a kind that continues in a cleanup block."""
         return self.operation in _SHIELDED and self.is_stopped and self.may_clean_up
 
     async def perform(self, operation: Coroutine[Any, Any, Any], *, is_shielded: bool) -> Any:
-        """Await an operation of its code."""
+        """Await an operation of the branch's code. With `is_shielded`, stopped groups do not affect the operation."""
         self.handles_cancel = False
         self.is_shielded = is_shielded
         try:
@@ -270,37 +327,40 @@ class Branch:
         finally:
             self.is_shielded = False
 
-    def note_stop(self, judge: Callable[[Branch], StopEffect]) -> None:
-        """After a group was stopped, set `is_shielded` and `handles_cancel` to what `judge` returns for its code."""
+    def note_stop(self, effect_of: Callable[[Branch], StopEffect]) -> None:
+        """Set `is_shielded` and `handles_cancel` after a group was stopped, if the stop affects this branch's code.
+
+        `effect_of` inspects the code's frames. It is called only for a branch that has code and may run its cleanup.
+        """
         if self.code is not None and self.is_stopped and self.may_clean_up and not self.is_foreign:
-            self.is_shielded, self.handles_cancel = judge(self)
+            self.is_shielded, self.handles_cancel = effect_of(self)
 
     def let_step_finish(self) -> None:
-        """Exempt its current step from the stop, as if that were executing."""
+        """Exempt the branch's current step from the stop, as if the step were already executing."""
         self.is_shielded = True
 
     def note_cancel(self) -> None:
-        """Note that it was stopped and gets its cancel now, so that it may call operations again."""
+        """Note that the stopped branch receives its cancel now, so that it may call operations again."""
         self.cancelled_at = self.position
 
     def withdraw_step(self) -> None:
-        """Cancel its running step, for which no code waits any more."""
+        """Cancel the branch's executing step, for which no code waits any more."""
         assert self.task is not None
         self.is_withdrawn = True
         self.task.cancel()
 
     def end_withdrawal(self) -> None:
-        """Let it execute further steps after one was withdrawn."""
+        """Undo the cancel of `withdraw_step`, so that the branch can execute further steps."""
         self.is_withdrawn = False
         self.uncancel()
 
     @property
     def has_pending_cancel(self) -> bool:
-        """Whether its task was cancelled, and that was not taken back."""
+        """Whether the branch's task was cancelled, and `uncancel` has not undone that."""
         return self.task is not None and self.task.cancelling() > 0
 
     def uncancel(self) -> bool:
-        """Take back the cancel that has ended its step, and return whether its task had one."""
+        """Undo the task's cancel after it has ended the branch's step, and return whether the task had a cancel."""
         if self.task is None or not self.task.cancelling():
             return False
         self.task.uncancel()
@@ -308,60 +368,72 @@ class Branch:
 
     @property
     def position(self) -> str:
-        """The position of its newest operation."""
+        """The position of the branch's newest operation."""
         return f"{self.prefix}{self.count}"
 
     @property
     def race(self) -> BranchGroup | None:
-        """The outermost `ctx.first` in which it competes with other branches."""
-        found, branch = None, self
+        """The outermost race in which the branch competes with other branches; None if there is none."""
+        outermost, branch = None, self
         while branch.group is not None and branch.parent is not None:
+            # The group of a hosted operation is also marked as a race, but has only one branch.
             if branch.group.is_race and branch.group.size > 1:
-                found = branch.group
+                outermost = branch.group
             branch = branch.parent
-        return found
+        return outermost
 
     @property
     def ready_since(self) -> int | None:
-        """In a `ctx.first`, when the wait ended that its current operation directly follows."""
+        """In a race, when the wait ended that directly precedes the current operation; None if no wait does.
+
+        A sleep counts from this instant, so that the late delivery of the previous outcome does not lengthen it.
+        """
         last_wait = self.last_wait
         return last_wait.ended_at if last_wait is not None and last_wait.number == self.count - 1 else None
 
     def hold_back(self) -> bool:
-        """Note that it will not win its races. Return False, and note nothing, if no other branch can win one."""
-        entries, branch = [], self
+        """Note that the branch waits to lose a race, as it did before a retry, and return whether it may wait.
+
+        The branch concedes the innermost race that another branch can still win, and all races inside that one. If
+        there is no such race, it would wait forever, so nothing is noted and the result is False.
+        """
+        # Collect the races around the branch, innermost first, each with the prefix of the competing branch.
+        races, branch = [], self
         while branch.group is not None and branch.parent is not None and not branch.cancelled_at:
-            entries += [(branch.group, branch.own_prefix)] if branch.group.is_race else []
+            races += [(branch.group, branch.own_prefix)] if branch.group.is_race else []
             branch = branch.parent
-        for count, (group, prefix) in enumerate(entries, 1):
+        for depth, (group, prefix) in enumerate(races, 1):
             if len(group.held_back | {prefix}) < group.size:
-                for inner, its in entries[:count]:
-                    inner.held_back |= {its}
+                for inner_race, inner_prefix in races[:depth]:
+                    inner_race.held_back |= {inner_prefix}
                 return True
         return False
 
     def works_in(self, race: BranchGroup) -> bool:
-        """Return whether it is part of that race, and waits neither for an outcome nor for other branches."""
+        """Return whether the branch is in a race, and waits neither for an outcome nor for nested branches."""
         return type(self.wait) is not Join and (self.wait is None or self.wait.position is None) and self.race is race
 
     @property
     def is_suspended(self) -> bool:
-        """Whether it waits or executes a step, so that a cancel can be raised in it."""
+        """Whether the branch waits or executes a step, so that a cancel can be raised in it."""
         return self.step is not None or self.is_foreign or (self.wait is not None and not self.wait.done())
 
     @property
     def is_stopped(self) -> bool:
-        """Whether a group around it was stopped, so that it may start nothing new."""
+        """Whether a group around the branch is stopped, so that the branch may start nothing new.
+
+        This is false again once the branch has received its cancel, and while its operation is shielded.
+        """
         return self.group is not None and any(group.is_stopped for group in self._groups())
 
     @property
     def is_cleaning_up(self) -> bool:
-        """Whether it, or a branch around it, was stopped and has received its cancel."""
+        """Whether the branch, or a branch around it, was stopped and has received its cancel."""
         return bool(self.cancelled_at) or (self.parent is not None and self.parent.is_cleaning_up)
 
     @property
     def may_clean_up(self) -> bool:
-        """Whether the groups that have stopped it let it run its cleanup."""
+        """Whether all groups that have stopped the branch let it run its cleanup; true if none has stopped it."""
         return all(group.cleans_up for group in self._groups() if group.is_stopped)
 
     @property
@@ -371,29 +443,33 @@ class Branch:
 
     @property
     def has_lost(self) -> bool:
-        """Whether another branch won a race, so that what this one waits for is withdrawn."""
+        """Whether a race around the branch is over, so that what the branch waits for is withdrawn."""
         return any(group.is_stopped and group.is_race for group in self._groups())
 
     @property
     def is_beaten(self) -> bool:
-        """Whether another branch has won a `ctx.first` with a result, and not with an error."""
+        """Whether another branch has won a race around this one with a result, and not with an error."""
         return any(group.winner is not None for group in self._groups())
 
     @property
     def may_be_stopped(self) -> bool:
-        """Whether a failure in one of its groups is recorded, and the code has not reacted to it yet."""
+        """Whether a failure that will stop a group around the branch is recorded, but not delivered yet."""
         return self.group is not None and any(group.failing for group in self._groups())
 
     @property
     def ended_chapter(self) -> ChapterEnded | None:
-        """The signal with which a sibling branch ended the chapter, if one did."""
+        """The signal with which a sibling branch ended the chapter; None if no sibling did."""
         failures = (group.failure for group in self._groups())
-        return next((one for one in failures if isinstance(one, ChapterEnded)), None)
+        return next((failure for failure in failures if isinstance(failure, ChapterEnded)), None)
 
     @contextmanager
-    def failing(self, fails: bool) -> Iterator[None]:
-        """Mark the group, for this block, as having a recorded failure that the code has not seen."""
-        group = self.group if fails and self.group is not None and self.group.stops else None
+    def failing(self, is_failure: bool) -> Iterator[None]:
+        """Count a recorded failure in the branch's group during this block, in which the failure awaits delivery.
+
+        The sibling branches start nothing meanwhile; see `may_be_stopped`. Nothing is counted unless `is_failure` is
+        true and failures stop the group.
+        """
+        group = self.group if is_failure and self.group is not None and self.group.stops else None
         if group is not None:
             group.failing += 1
         try:
@@ -403,6 +479,10 @@ class Branch:
                 group.failing -= 1
 
     def _groups(self) -> Iterator[Any]:
+        """Yield the groups whose stop affects the branch, innermost first.
+
+        The search ends at a branch that has received its cancel or is shielded, because its cleanup must continue.
+        """
         branch: Branch | None = self
         while branch is not None and branch.group is not None and not (branch.cancelled_at or branch.is_shielded):
             yield branch.group
@@ -410,7 +490,7 @@ class Branch:
 
 
 def stack_of(branch: Branch | None) -> list[FrameType]:
-    """Return the frames of all code that waits for a branch's operation, from the outermost."""
+    """Return the frames of all code that waits for a branch's operation, outermost first."""
     stack: list[FrameType] = []
     while branch is not None:
         stack[:0] = _own_frames(branch)
@@ -419,8 +499,10 @@ def stack_of(branch: Branch | None) -> list[FrameType]:
 
 
 def _own_frames(branch: Branch) -> Iterable[FrameType]:
+    """Return the frames of one branch without those of its parents, outermost first."""
     if branch.calling_task is not None:
         return application_frames(branch.calling_task)
+    # The frames of a running coroutine are on the call stack, and not in its chain of awaits.
     if branch.coroutine is not None and branch.coroutine.cr_running:
         return reversed(list(frames_of_branch()))
     return frames_of_workflow(branch.coroutine) if branch.parent is None else frames_of(branch.code)
@@ -429,22 +511,27 @@ def _own_frames(branch: Branch) -> Iterable[FrameType]:
 def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
     """Return the positions of the failed steps, child runs or inputs that led to an error.
 
-    That is the latest one in the chain of causes, and for an exception group those of all members. A member that was
-    raised again leads back to its group, so errors in `seen` are skipped. The failure of a gather also stands for
-    those of its other branches.
+    The search follows the chain of causes to the first exception that has a position. For an exception group, it
+    returns the positions of all members. Positions that an exception on the way lists under `BESIDE` are added, so the
+    failure of a gather also stands for the failures of its other branches.
+
+    Args:
+        error: the error that the code raised.
+        seen: the ids of the exceptions to skip. A member that was raised again leads back to its group, so the search
+            would otherwise never end.
     """
     seen = set() if seen is None else seen
     current: BaseException | None = error
-    beside: list[str] = []
+    related_positions: list[str] = []
     while current is not None and id(current) not in seen:
         seen.add(id(current))
         position: str | None = getattr(current, "__osp_position__", None)
-        beside += vars(current).get(BESIDE, ())
+        related_positions += vars(current).get(BESIDE, ())
         if position is not None:
-            return list(dict.fromkeys((position, *beside)))
+            return list(dict.fromkeys((position, *related_positions)))
         if isinstance(current, BaseExceptionGroup):
-            found = [position for member in current.exceptions for position in causes_of(member, seen)]
-            if found:
-                return list(dict.fromkeys((*found, *beside)))
+            member_positions = [position for member in current.exceptions for position in causes_of(member, seen)]
+            if member_positions:
+                return list(dict.fromkeys((*member_positions, *related_positions)))
         current = current.__cause__ or (None if current.__suppress_context__ else current.__context__)
-    return beside
+    return related_positions

@@ -1,4 +1,10 @@
-"""`Claim`: the run that an attempt executes, and the worker that owns it meanwhile."""
+"""A worker's claim on a run: which run an attempt executes, and whether the worker still owns that run.
+
+Each claim has an epoch, and the store rejects writes with an old one. So an attempt learns that it has lost its run
+from a committed state (`Claim.update`) or from a rejected write (`Claim.lose`). The attempt is then *fenced*: its code
+is unwound, and it writes nothing more. Every other part of the interpreter reads the `Claim`, and reaches the worker
+through `Claim.owner`.
+"""
 
 from __future__ import annotations
 
@@ -17,11 +23,18 @@ from osprotocol.errors import StoreError
 from osprotocol.workflow import Workflow
 
 StepRef: TypeAlias = tuple[str, str]
-"""The name of a step, and its position in the code. A plain pair, because every step makes one."""
+"""The name of a step and its position. It is a plain tuple for speed, because every step creates one."""
 
 
 class Owner(Protocol):
-    """What the parts of an attempt need of their worker."""
+    """What the parts of an attempt need of their worker.
+
+    Attributes:
+        linger_s: how long an attempt that only waits stays in memory before its run is parked.
+        key: the worker's key in the store; None while the worker is not registered.
+        left: the runs that this worker leaves to other workers, by key. Each value is the number of the run's newest
+            event at that time. The worker does not claim the run until that number changes.
+    """
 
     store: Store
     writer: Writer
@@ -32,10 +45,10 @@ class Owner(Protocol):
     left: dict[int, int]
 
     def release_claim(self, claimed: RunState) -> None:
-        """Release a run to all workers if this claim on it still holds."""
+        """Release a run to all workers, if the claim with the epoch of `claimed` still holds."""
 
     def on_attempt_idle(self, claim: Claim) -> None:
-        """Free the slot of an attempt that now only waits."""
+        """Free the worker's slot of an attempt that only waits."""
 
     def on_attempt_active(self, claim: Claim) -> None:
         """Count a waiting attempt as executing again."""
@@ -44,7 +57,7 @@ class Owner(Protocol):
         """Return whether an attempt that is about to park stays in memory, in case its run is claimed here again."""
 
     def warn_once(self, claim: Claim, message: str) -> None:
-        """Add a warning to the run's log, unless the log has it."""
+        """Add a warning to the run's log, unless the log already has that message."""
 
     def on_loop(self, function: Callable[..., Any], *args: Any) -> None:
         """Call a function on the event loop, from any thread."""
@@ -56,16 +69,19 @@ class Owner(Protocol):
         """Kill the processes of the steps that these tasks execute, and block until they are dead."""
 
     def store_last_checkpoints(self, claim: Claim, /) -> None:
-        """Write the last checkpoints of the steps that execute for a run, which is about to leave this worker."""
+        """Write the last checkpoints of a run's executing steps, before the run leaves this worker."""
 
 
 class Claim:
-    """A worker's claim on a run. Every part of the attempt reads it.
+    """A worker's claim on a run, and the phase of the attempt that executes the run.
 
     Attributes:
-        state: the newest that was committed.
+        state: the newest committed state of the run. Once the claim is lost, it may be the state under another claim.
+        id: the run's public id.
+        key: the run's key in the store.
+        epoch: the epoch of this claim, which the attempt's commands carry.
         seen: the number of the newest event that the attempt has applied.
-        is_over: its phase is a final one.
+        is_over: the phase is final, so the attempt starts and records nothing more.
     """
 
     def __init__(self, owner: Owner, workflow: Workflow[..., Any], state: RunState) -> None:
@@ -75,58 +91,74 @@ class Claim:
         self._on_lost: Callable[[], None] | None = None
 
     def move(self, trigger: Trigger) -> None:
-        """Take a transition. A final phase ignores every trigger, since callbacks may outlast it."""
+        """Move to the phase that follows a trigger.
+
+        A final phase ignores every trigger, because callbacks may still fire after the attempt is over.
+
+        Raises:
+            RuntimeError: the current phase has no transition for the trigger.
+        """
         if not self.is_over:
             if trigger not in TRANSITIONS[self.phase]:
                 raise RuntimeError(f"the attempt of run {self.id} is {self.phase}, which has no {trigger!r}")
             self.phase = TRANSITIONS[self.phase][trigger]
             if self.phase not in TRANSITIONS:
-                self.is_over, self._on_lost = True, None  # the callback is a reference cycle
+                self.is_over, self._on_lost = True, None  # Dropping the callback breaks a reference cycle.
 
     def update(self, state: RunState) -> bool:
-        """Take a committed state, and return whether the claim still holds."""
+        """Store a newly committed state of the run, and return whether the claim still holds."""
         self.state = state
         if self.is_over or state.epoch != self.epoch or state.is_final or state.owner is None:
             return False
+        # Events that arrive while the journal is loading are applied later, so they do not count as seen yet.
         if self.phase is not Phase.LOADING:
             self.seen = state.event
         return True
 
     def renew(self, state: RunState) -> None:
-        """Reuse a warm copy: its run was claimed here again, and no worker has executed it since it was parked."""
+        """Resume a warm attempt under the epoch of a new claim.
+
+        The caller must have checked that no worker has executed the run since it was parked.
+        """
         self.move("activate")
         self.state, self.epoch = state, state.epoch
 
     def on_lost(self, fence: Callable[[], None]) -> None:
-        """Set what `lose` calls."""
+        """Register the callback with which `lose` fences the attempt."""
         self._on_lost = fence
 
     def lose(self, error: BaseException) -> None:
-        """Fence the attempt after a rejected write: another worker has its run, or the store has failed."""
+        """Fence the attempt after a failed write or read: another worker has the run, or the store has failed."""
+        # The store may still list this worker as the owner, and then no other worker could claim the run.
         if isinstance(error, StoreError):
             self.release()
         if self._on_lost is not None:
             self._on_lost()
 
     def record_in(self, transaction: Transaction, entry: c.Entry) -> None:
-        """Append a record in the same transaction as what it records."""
+        """Append a record to the journal in a given transaction, so that it commits with the change it records."""
         transaction.apply(self.key, c.Record(self.epoch, (entry,)))
 
     def release(self) -> None:
         """Release the run if the claim still holds, as soon as the store works."""
+        # `state` may already have the epoch of a later claim, which must not be released.
         self.owner.release_claim(self.state.but(epoch=self.epoch))
 
     def hand_over(self, transaction: Transaction, *, to_others: bool = True) -> Decision:
-        """Release the run for the next claim. With `to_others`, this worker avoids it until it changes."""
+        """Release the run in a transaction, so that it can be claimed again at once.
+
+        With `to_others`, this worker does not claim the run again until the run has a new event.
+        """
         decision = transaction.apply(self.key, c.Yield(self.epoch, self.seen, release=True, runnable=True))
+        # A dry run only collects the transaction's reads, and must change nothing outside of it.
         if to_others and not transaction.is_dry:
             self.owner.left[self.key] = decision.state.event
         return decision
 
     def log(self, level: str, message: str, step: StepRef | None = None, fields: dict[str, Any] | None = None) -> None:
-        """Add a line to the run's log, from any thread."""
+        """Add a line to the run's log. Any thread may call this method."""
         self.owner.on_loop(self.owner.log, self, level, message, step, fields or {})
 
     def warn_once(self, message: str) -> None:
-        """Add a warning that the run's log does not have yet, from any thread."""
+        """Add a warning to the run's log, unless the log already has it. Any thread may call this method."""
         self.owner.on_loop(self.owner.warn_once, self, message)

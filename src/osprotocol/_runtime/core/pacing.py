@@ -1,4 +1,9 @@
-"""Keeps the event loop responsive while an attempt replays a long journal."""
+"""Keeps the event loop responsive while an attempt replays a long journal.
+
+A replay does not wait for I/O, so resuming thousands of branches at once would block the other runs of the worker.
+`Pacer` spreads such work over several iterations of the event loop; use it through `Scheduler.pace`. `Journal.replayed`
+applies the same time slice to a single branch.
+"""
 
 from __future__ import annotations
 
@@ -9,14 +14,21 @@ from collections.abc import Callable, Iterable
 from osprotocol._foundation.clock import loop_s
 
 SLICE_S = 0.005
-"""How long a replay holds the event loop at a time. Several runs may each use a slice in one loop iteration."""
+"""How long a replay may hold the event loop at a time. Several runs may each use a slice in one loop iteration."""
 FEW = 8
-"""So many branches are resumed in one loop iteration, however long they take."""
+"""The smallest batch. This many branches are resumed in one loop iteration, however long they take."""
 _MOST = 256
 
 
 class Pacer:
-    """Resumes many branches in order, a few in each loop iteration, and then calls `on_done`."""
+    """Calls a queue of actions in order, one batch in each loop iteration, and then calls `on_done`.
+
+    Each action starts or resumes a branch. The batch size doubles while a batch takes less than `SLICE_S`, and is
+    halved otherwise.
+
+    Attributes:
+        actions: the actions that are still to be called. More may be appended until `on_done` is called.
+    """
 
     def __init__(self, actions: Iterable[Callable[[], object]], on_done: Callable[[], None]) -> None:
         self.actions = deque(actions)
@@ -26,14 +38,15 @@ class Pacer:
         self._handle = self._loop.call_soon(self._next)
 
     def _next(self) -> None:
+        """Call the next batch of actions, and schedule the following batch."""
         now_s = loop_s(self._loop)
-        if self._began_s is not None:  # the branches of the last batch have run since
+        if self._began_s is not None:  # The branches of the previous batch have run by now, so their time is included.
             is_quick = now_s - self._began_s < SLICE_S
             self._batch = min(_MOST, self._batch * 2) if is_quick else max(FEW, self._batch // 2)
         self._began_s = now_s
         try:
             for _ in range(min(self._batch, len(self.actions))):
-                if self.actions:  # one of them may make the run leave memory
+                if self.actions:  # An action may unwind the run, which calls `close` and empties the queue.
                     self.actions.popleft()()
         finally:
             if self.actions:
@@ -42,6 +55,6 @@ class Pacer:
                 self._on_done()
 
     def close(self) -> None:
-        """Drop the remaining actions."""
+        """Drop the remaining actions, without calling `on_done`."""
         self._handle.cancel()
         self.actions.clear()

@@ -1,4 +1,8 @@
-"""Whether the code that executes now only repeats itself, so that its logs and spans would be duplicates."""
+"""Detects whether the workflow code that is executing has executed before.
+
+Every pass calls the workflow's function from the top, so its log lines and spans would be emitted once for each pass.
+Logging and tracing call `is_repeating` to drop those duplicates.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +13,10 @@ from osprotocol.workflow import running
 
 
 def is_repeating() -> bool:
-    """Return whether workflow code is being replayed here, or unwound to be replayed later.
+    """Return whether the caller is workflow code that is being replayed, or unwound to be replayed later.
 
-    That never holds for a step, a callback, or a task that has only inherited the context variables of such code.
+    The result is False in a step, in a callback, and in a task that has only inherited the context variables of
+    workflow code.
     """
     attempt, code = executing_attempt.get(), running.get()
     if attempt is None or code is None or isinstance(code, CurrentStep):

@@ -1,4 +1,12 @@
-"""`Scheduler`: suspends and resumes the branches of an attempt, and knows when none of them can run."""
+"""Suspends and resumes the branches of an attempt, and knows when none of them can run.
+
+Replay is exact only if each outcome is delivered while all branches are suspended. asyncio does not report that moment,
+so the scheduler counts the runnable branches itself, and calls `pump` when the count reaches zero. To keep the count
+right, suspend a branch only with `wait_on`, and resume it only with `resolve` or `throw`.
+
+A *foreign await* is workflow code that awaits something other than a context operation, such as a socket or
+`asyncio.sleep`. `driver.py` reports each suspension and each foreign await to the scheduler.
+"""
 
 from __future__ import annotations
 
@@ -25,18 +33,30 @@ def _ignore(*_: object) -> None:
 class Scheduler:
     """The branches of an attempt, and what they wait for.
 
-    To learn from its counts whether the attempt is still moving, ask `PendingWork`.
+    To learn from these counts whether the attempt can still make progress, use `PendingWork`.
 
     Attributes:
-        pump: called when all branches may be suspended, so that the next outcome can be delivered.
-        runnable: branches whose code runs or is about to. A pacer counts as one, and so does a journal that loads.
-        foreign: branches that await something other than a context operation.
-        busy: executing steps, and other work whose end only this process can tell. The run is not parked meanwhile.
-        pending_lookups: reads and commits in flight that may produce an outcome; the agenda waits for them.
-        moved: the branches that were suspended since the run was last parked, each with its coroutine.
-        answers: by position, what to call when a request closes or a child run ends.
-        deliveries: outcomes that are in the journal, and wait for their turn, as (wait, value).
-        queued_for_limits: the branches that wait for the limit of a step. Such a wait has no timer and no request.
+        pump: `Attempt.pump`, which delivers the next outcome. It is called whenever all branches may be suspended, and
+            does nothing once the code has ended or is unwound.
+        runnable: the number of branches whose code is running or about to run. An active pacer, a loading journal and
+            each `outcomes_held` block also count as one, so that nothing is delivered meanwhile.
+        foreign: the number of branches in a foreign await.
+        busy: the number of executing steps, plus other work whose end only this process can detect. The run is not
+            parked meanwhile.
+        pending_lookups: the number of reads and commits in flight that may produce an outcome. The `OutcomeQueue`
+            delivers nothing until they have ended.
+        awaited_requests: the number of branches that wait for the answer to a request.
+        root: the branch of the workflow's function; None before the code starts.
+        branches: the branches that have not ended, by their tasks.
+        moved: the coroutine of each branch that has been suspended since the run was last parked. Only these coroutines
+            have to be inspected before the run is parked again.
+        waits: the wait for the outcome of each operation, by position.
+        answers: by position, the function to call when a request closes or a child run ends.
+        deliveries: the outcomes that are in the journal and wait for their turn, as pairs of a wait and its value. It
+            is None until the first is queued.
+        queued_for_limits: the branches that wait for a slot under a step's limit. Such a wait has no timer and no
+            request.
+        pacer: resumes many branches in batches; None unless `pace` has actions left.
     """
 
     queued_for_limits: set[Branch] | None = None
@@ -55,25 +75,25 @@ class Scheduler:
     # ----------------------------------------------------------------- branches
 
     def add(self, branch: Branch, coroutine: Coroutine[Any, Any, Any]) -> None:
-        """Start the task of a branch."""
+        """Start the task of a branch. The first branch becomes the `root`."""
         self.runnable += 1
         self.root = self.root or branch
         branch.task = start_task(coroutine, self.loop)
         self.branches[branch.task] = branch
 
     def remove(self, branch: Branch) -> None:
-        """Forget a branch that has ended. After the root, nothing more is delivered."""
+        """Forget a branch that has ended. Once the root has ended, nothing more is delivered."""
         self.runnable -= 1
         assert branch.task is not None
         self.branches.pop(branch.task, None)
         self.moved.pop(branch, None)
         if branch is self.root:
-            branch.task, self.pump = None, _ignore  # both are reference cycles
+            branch.task, self.pump = None, _ignore  # This also breaks two reference cycles.
         elif self.runnable == 0:
             self.loop.call_soon(self.pump)
 
     def branch_here(self) -> Branch | None:
-        """Return the branch of the current task; None in a task that is not this run's, and in threads."""
+        """Return the branch of the current task; None in a thread, or in a task that is not one of the branches."""
         try:
             task = asyncio.current_task()
         except RuntimeError:
@@ -81,14 +101,18 @@ class Scheduler:
         return self.branches.get(task) if task is not None else None
 
     def on_branch_suspended(self, branch: Branch, code: Coroutine[Any, Any, Any]) -> None:
-        """Count a branch as suspended. Called by the driver."""
+        """Count a branch as suspended on a `Wait`, and call `pump` if no other branch can run."""
         self.moved[branch] = code
         self.runnable -= 1
         if self.runnable == 0:
             self.pump()
 
     def set_awaits_foreign(self, branch: Branch, awaits: bool) -> None:
-        """Note that a branch starts or stops a foreign await. Called by the driver."""
+        """Note that a branch begins or ends a foreign await, during which it does not count as runnable.
+
+        The driver also passes False after asyncio has cancelled a `Wait`, which resumes the branch without `throw`.
+        """
+        # The difference is 1 when a foreign await begins, -1 when it ends, and 0 after a cancelled `Wait`.
         self.foreign += awaits - branch.is_foreign
         branch.is_foreign = awaits
         self.runnable += -1 if awaits else 1
@@ -96,7 +120,10 @@ class Scheduler:
             self.loop.call_soon(self.pump)
 
     def set_step(self, branch: Branch, step: StepRef | None) -> None:
-        """Count a branch as suspended while it executes a step, so that the other branches can continue."""
+        """Note that a branch begins a step, or with None that its step has ended.
+
+        Meanwhile the branch counts as `busy` instead of `runnable`, so that other branches can receive their outcomes.
+        """
         branch.step, change = step, -1 if step is None else 1
         self.busy += change
         self.runnable -= change
@@ -104,9 +131,15 @@ class Scheduler:
     # ------------------------------------------------------------------ waiting
 
     async def wait_on(self, branch: Branch, wait: Wait, *, is_busy: bool = False) -> Any:
-        """Suspend a branch. With `is_busy`, the run is not parked meanwhile."""
+        """Suspend a branch until a wait is resolved, and return the wait's value.
+
+        With `is_busy`, the run is not parked meanwhile.
+
+        Raises:
+            Unwind: the attempt is over.
+        """
         if self.claim.is_over and not wait.done():
-            raise Unwind  # the run was unwound before the branch got here
+            raise Unwind  # `unwind` ran before the branch got here, so nothing would ever end this wait.
         branch.wait = wait
         self.busy += is_busy
         try:
@@ -116,7 +149,14 @@ class Scheduler:
             self.busy -= is_busy
 
     async def outcome(self, branch: Branch, position: str, wait: Wait | None = None, is_request: bool = False) -> Any:
-        """Wait for the outcome of the operation at a position."""
+        """Suspend a branch until the outcome of its operation is delivered, and return the delivered value.
+
+        Args:
+            branch: the branch that has called the operation.
+            position: the position of the operation, by which a replay finds the wait.
+            wait: the wait to use, if the caller has already passed one to a timer or a queue.
+            is_request: whether to count the wait among the `awaited_requests`.
+        """
         wait = wait or Wait()
         wait.position = position
         self.waits[position] = wait
@@ -129,7 +169,13 @@ class Scheduler:
             self.answers.pop(position, None)
 
     def expect(self, then: Callable[..., None] = _ignore, *, is_busy: bool, for_outcome: bool) -> Callable[..., None]:
-        """Count work as `busy` or as a pending lookup. Return the function that ends it, and then calls `then`."""
+        """Count work that is in flight, and return the function to call exactly once when the work has ended.
+
+        Args:
+            then: called by the returned function, with the same arguments, after the counts are restored.
+            is_busy: whether the work counts as `busy`, which keeps the run from being parked.
+            for_outcome: whether the work counts among the `pending_lookups`, because it may produce an outcome.
+        """
         self.busy += is_busy
         self.pending_lookups += for_outcome
 
@@ -152,7 +198,7 @@ class Scheduler:
 
     @contextmanager
     def outcomes_held(self) -> Iterator[None]:
-        """Deliver nothing while a branch waits in this block, as if its code were still running."""
+        """Deliver no outcome during this block, as if the code of the waiting branch were still running."""
         self.runnable += 1
         try:
             yield
@@ -160,12 +206,12 @@ class Scheduler:
             self.runnable -= 1
 
     def set_loading(self, is_loading: bool) -> None:
-        """Begin or end the phase in which the journal is read, and the code must not advance."""
+        """Begin or end the phase in which the worker reads the journal, and the code must not advance."""
         self.claim.move("load" if is_loading else "loaded")
         self.runnable += 1 if is_loading else -1
 
     def listen(self, position: str, on_answer: Callable[[Mapping[int, Change]], None] | None) -> None:
-        """Set or remove what is called when the request or the child run at a position has news."""
+        """Register the function to call when the request or child run at a position changes. None removes it."""
         if on_answer is None:
             self.answers.pop(position, None)
         else:
@@ -174,26 +220,29 @@ class Scheduler:
     # ----------------------------------------------------------------- resuming
 
     def resolve(self, wait: Wait, value: Any = None) -> None:
-        """Resume a branch with a value."""
+        """Resume a branch with a value, unless its wait has already ended."""
         if not wait.done():
             self.runnable += 1
             wait.set_result(value)
 
     def throw(self, wait: Wait, error: BaseException) -> None:
-        """Resume a branch with an error."""
+        """Resume a branch with an error, unless its wait has already ended."""
         if not wait.done():
             self.runnable += 1
             wait.set_exception(error)
 
     def queue(self, wait: Wait, value: Any) -> None:
-        """Queue an outcome for delivery. Its record is already in the journal."""
+        """Queue an outcome, whose record was already appended to the journal, for `pump` to deliver."""
         if self.deliveries is None:
             self.deliveries = deque()
         self.deliveries.append((wait, value))
         wait.is_queued = True
 
     def pace(self, actions: Iterable[Callable[[], object]]) -> None:
-        """Resume branches in later loop iterations, after those that are already queued."""
+        """Call actions that resume branches in later loop iterations, after the actions that are already queued.
+
+        No outcome is delivered until the last action has been called.
+        """
         if self.pacer is None:
             self.runnable += 1
             self.pacer = Pacer(actions, self._stop_pacing)
@@ -208,26 +257,36 @@ class Scheduler:
             self.pump()
 
     def cancel_branch(self, branch: Branch) -> None:
-        """Raise `asyncio.CancelledError` where a branch waits now, and in all branches below it.
+        """Raise `asyncio.CancelledError` where a branch waits, and in all branches nested in it.
 
-        They get it in one go: a commit or the end of a step could resume one while it is passed down.
+        All of them are cancelled in this one call. If each branch passed the cancel down in its own turn, a commit or
+        the end of a step could resume a nested branch first.
         """
-        reason, pending = self.claim.state.cancel_reason or "cancelled", [branch]
-        for one in pending:
-            if one.wait is not None and not one.wait.done():
-                pending += one.wait.close_group() if isinstance(one.wait, Join) else ()
-                self.throw(one.wait, asyncio.CancelledError(reason))
-            elif (one.step is not None or one.is_foreign) and one.task is not None:
-                one.task.cancel(reason)
-            elif one.task in self.branches and not (one.wait and (one.wait.cancelled() or one.wait.exception())):
-                self.loop.call_soon(self.cancel_branch, one)  # it is about to run, and gets it where it waits next
+        reason, targets = self.claim.state.cancel_reason or "cancelled", [branch]
+        # The list grows during the loop, as each group adds its branches.
+        for target in targets:
+            if target.wait is not None and not target.wait.done():
+                targets += target.wait.close_group() if isinstance(target.wait, Join) else ()
+                self.throw(target.wait, asyncio.CancelledError(reason))
+            elif (target.step is not None or target.is_foreign) and target.task is not None:
+                target.task.cancel(reason)
+            elif target.task in self.branches and not (
+                target.wait and (target.wait.cancelled() or target.wait.exception())
+            ):
+                # The branch is about to run, and has no error on its way yet. Cancel it where it waits next.
+                self.loop.call_soon(self.cancel_branch, target)
 
     def unwind(self) -> None:
-        """End every branch where it waits. A warm copy has no cleanup, so a large one takes its time."""
+        """End every branch: raise `Unwind` where it waits, or cancel its step or foreign await."""
         self.pump = _ignore
         self._stop_pacing()
+        # A warm copy has no cleanup that could be urgent, so a large one is unwound in batches.
         if self.claim.phase is Phase.EVICTED and len(self.branches) > FEW:
-            self.pace(partial(self.throw, one.wait, Unwind()) for one in self.branches.values() if one.wait is not None)
+            self.pace(
+                partial(self.throw, branch.wait, Unwind())
+                for branch in self.branches.values()
+                if branch.wait is not None
+            )
             return
         for branch in list(self.branches.values()):
             if branch.wait is not None:

@@ -1,4 +1,9 @@
-"""Puts the code of a run, its steps and the runs that it starts into the run's trace."""
+"""Puts a run's code, its steps and the runs that it starts into the run's trace.
+
+A run may execute in several processes, so the context of its span is stored in `RunState.trace_context`. This module
+makes that span the parent of what the code does, and creates a span for each try of a step. Without a tracer, or before
+the run's span has begun, nothing is traced. `_engine/runs/spans.py` has the spans for starts, waits and ends.
+"""
 
 from __future__ import annotations
 
@@ -19,19 +24,22 @@ T = TypeVar("T")
 
 
 def attributes_of(state: RunState) -> dict[str, str | int | float]:
-    """Return the attributes of every span of a run."""
+    """Return the attributes that every span of a run has."""
     return {"osp.run.id": state.id, "osp.workflow": state.workflow}
 
 
 def enter_run(state: RunState) -> None:
-    """Make the run's span the parent in the current context variables, which belong to its code or to a callback."""
+    """Make the run's span the parent of new spans in the current context, which is that of its code or a callback."""
     tracer = current_tracer()
     if tracer is not None and has_begun(state.trace_context):
         tracer.enter(state.trace_context, attributes_of(state), is_repeating)
 
 
 def parent_here(state: RunState) -> str | None:
-    """Return the context of the span that the code of a run has open, or else the run's own."""
+    """Return the trace context of the span that the run's code has open, or else the run's own trace context.
+
+    An open span of another trace is ignored. The result is None if the run is not traced.
+    """
     tracer, stored = current_tracer(), state.trace_context
     if tracer is None or stored is None or not has_begun(stored):
         return stored
@@ -46,13 +54,26 @@ async def traced_try(
     number: int,
     execute: Callable[[Callable[[], None] | None], Coroutine[Any, Any, T]],
 ) -> T:
-    """Execute one try of a step in a span. `execute` gets the function that makes it the step's current span."""
+    """Execute one try of a step in a span, and return the try's result.
+
+    Args:
+        claim: the claim on the step's run.
+        name: the name of the step.
+        position: the position of the step.
+        number: the number of the try.
+        execute: performs the try. It receives a function that makes the span current in the step's context, or None if
+            nothing is traced.
+    """
     tracer, parent, clock = current_tracer(), parent_here(claim.state), claim.owner.clock
     if tracer is None or parent is None or not has_begun(parent):
         return await execute(None)
     attributes = attributes_of(claim.state) | {"osp.step.name": name}
-    own = attributes | {"osp.step.key": position, "osp.step.try": number, "osp.run.attempt": claim.state.attempt}
-    span = tracer.start(f"step {name}", parent, clock.now(), own)
+    try_attributes = attributes | {
+        "osp.step.key": position,
+        "osp.step.try": number,
+        "osp.run.attempt": claim.state.attempt,
+    }
+    span = tracer.start(f"step {name}", parent, clock.now(), try_attributes)
     outcome, error_type = "interrupted", None
     try:
         result = await execute(partial(tracer.enter, span or parent, attributes))
@@ -62,6 +83,7 @@ async def traced_try(
         outcome = "postponed"
         raise
     except Exception as error:
+        # A step that the engine has stopped counts as interrupted, and not as failed.
         if not isinstance(error, Withdrawn | StoppedEarly):
             outcome, error_type = "failed", type(error).__name__
         raise
