@@ -1,4 +1,10 @@
-"""`Eviction`: whether an attempt stays in memory. It lingers, parks, stays warm, leaves or is fenced."""
+"""Decides whether an attempt stays in memory, and releases its run when it does not.
+
+A run that only waits should not occupy a worker. When nothing can execute, the attempt first *lingers* for a moment, in
+case an answer arrives quickly. Then the run is parked: the worker releases its claim, and either unwinds the code or
+keeps it as a warm copy. An attempt can also *leave*, which gives up the run and unwinds the code at once, or be
+*fenced*, which unwinds the code because the claim is already lost. `phases.py` lists the phases that result.
+"""
 
 from __future__ import annotations
 
@@ -22,17 +28,20 @@ from osprotocol._store.transaction import Operation
 
 
 class Eviction:
-    """Takes an attempt through its phases, and tells the store and the worker.
+    """Moves an attempt through its phases, and reports each change to the store and the worker.
 
     Attributes:
-        verdicts: what the worker is deciding about the run.
-        progress: None until `track_progress`. What it holds back is stored before the run is released.
+        verdicts: the decisions about the run that the worker has begun and not committed: whether to accept a cancel
+            (``before_cancel``), and what to do about a timeout.
+        progress: None until `track_progress` is called. Its unsent reports are stored before the run is released.
     """
 
     verdicts: frozenset[Literal["cancel", "timeout"]] = frozenset()
     progress: MapProgress | None = None
     _pins = 0
+    """The number of open `pinned` blocks."""
     _linger: asyncio.TimerHandle | None = None
+    """The timer that parks the run; None unless the attempt is lingering."""
 
     def __init__(
         self, barrier: StartBarrier, write_buffer: WriteBuffer, cursor: ReplayCursor, pending_work: PendingWork
@@ -48,12 +57,12 @@ class Eviction:
         write_buffer.claim.on_lost(self.fence)
 
     def track_progress(self) -> MapProgress:
-        """Return the progress of the run."""
+        """Return the tracker of the run's progress, which is created on first use."""
         self.progress = self.progress or MapProgress(self._write_buffer, self._cursor)
         return self.progress
 
     def set_judging(self, subject: Literal["cancel", "timeout"], is_judging: bool) -> None:
-        """Note that the worker begins or ends a verdict."""
+        """Note that the worker begins or finishes deciding about the run's cancel or timeout."""
         self.verdicts = self.verdicts | {subject} if is_judging else self.verdicts - {subject}
 
     @property
@@ -64,33 +73,44 @@ class Eviction:
     # ------------------------------------------------------------------ staying
 
     def rest(self) -> None:
-        """Linger or park: nothing runs or can be delivered, so the run waits for a person, a timer or another run."""
+        """Let the attempt linger, or park its run. Call this when no branch can run and nothing can be delivered.
+
+        The run then waits for a person, a timer or another run.
+        """
         claim, barrier = self._claim, self._barrier
         wake_at = self.pending_work.wake_at
         has_ready_work = self.pending_work.has_ready_work
         state, owner = claim.state, claim.owner
-        due = min((at for at in (wake_at, timeout_at(state)) if at is not None), default=None)
-        is_due = due is not None and due <= owner.clock.now()
+        due_at = min((at for at in (wake_at, timeout_at(state)) if at is not None), default=None)
+        is_due = due_at is not None and due_at <= owner.clock.now()
         if (not barrier.is_paused and (has_ready_work or is_due)) or barrier.holds == {"timeout"}:
-            return  # the outcome or the timeout is handled as soon as the loop gets to it
-        may_linger = owner.linger_s > 0 and state.children_paused_at is None  # parking stops the clock of a timeout
+            return  # The outcome or the timeout is handled as soon as the event loop gets to it.
+        # A run with paused children is parked at once, because that stops the clock of its timeout.
+        may_linger = owner.linger_s > 0 and state.children_paused_at is None
         if barrier.holds & {"shutdown", "queue"}:
             self.park_now()
         elif may_linger or self._keeps_cleanup():
-            is_asking = self.scheduler.awaited_requests or state.open_requests or state.children_waiting
-            if claim.phase is Phase.EXECUTING and (is_asking or state.pause_at is not None):
+            waits_for_others = self.scheduler.awaited_requests or state.open_requests or state.children_waiting
+            # Report the wait to the store now, so that the run's status shows it while the attempt lingers.
+            if claim.phase is Phase.EXECUTING and (waits_for_others or state.pause_at is not None):
                 claim.move("yield")
                 self._write_buffer.send(c.Yield(claim.epoch, claim.seen, wake_at, runnable=has_ready_work))
-            if self._linger is None:  # a copy of the context variables would keep the attempt alive
+            # The timer gets an empty context, because a copy of the current one would keep the attempt alive.
+            if self._linger is None:
                 self._linger = owner.loop.call_later(owner.linger_s, self.park, context=Context())
                 owner.on_attempt_idle(claim)
-        # Cleanup whose request is about to be rejected would be claimed again at once, for ever.
+        # Do not park a cleanup whose request is about to be rejected. The run would be claimed again at once, and
+        # parked again, forever.
         elif state.cancel != "cancelling" or not self.scheduler.pending_lookups:
             self.park()
 
     @contextmanager
     def pinned(self) -> Iterator[None]:
-        """Keep the run from being parked while a rollback waits with a timer that the journal does not have."""
+        """Keep the run from being parked during this block.
+
+        A rollback uses this while it waits with a timer that the journal does not have, and that the next pass would
+        restart.
+        """
         self._pins += 1
         try:
             yield
@@ -98,7 +118,11 @@ class Eviction:
             self._pins -= 1
 
     def _keeps_cleanup(self) -> bool:
-        """Return whether a cleanup waits for time or a limit. Parked, it would be claimed again at once."""
+        """Return whether the run must stay in memory, because it is pinned or its cleanup is waiting.
+
+        If a cancelled run were parked while its cleanup waits for a timer or a step's limit, it would be claimed again
+        at once.
+        """
         if self._pins:
             return True
         if self._claim.state.cancel != "cancelling":
@@ -108,7 +132,10 @@ class Eviction:
         return self.pending_work.wake_at is not None
 
     def activate(self, *, is_stored: bool = False) -> None:
-        """Mark the run as executing again. If that `is_stored`, nothing is sent."""
+        """Stop lingering, and mark the run as executing again.
+
+        Pass `is_stored` if the store already shows the run as executing, so that no command is sent.
+        """
         claim = self._claim
         if self._linger is not None:
             self._stop_lingering()
@@ -126,7 +153,10 @@ class Eviction:
     # ------------------------------------------------------------------ leaving
 
     def park(self) -> None:
-        """Release an idle run, and keep a warm copy if possible. A worker claims it again when there is work."""
+        """Release an idle run, and keep its code as a warm copy if possible. Do nothing if the attempt is not idle.
+
+        A worker claims the run again when there is work for it.
+        """
         claim, scheduler = self._claim, self.scheduler
         if self._keeps_cleanup():
             return
@@ -134,8 +164,8 @@ class Eviction:
         if claim.is_over or claim.phase is Phase.WARM or not self.pending_work.is_idle or not self._cursor.is_over:
             return
         self._warn_of_timers()
-        is_unsettled = "shutdown" in self._barrier.holds or self.pending_work.may_resume_by_itself
-        if is_unsettled or self.is_ending or not claim.owner.keep_warm(claim):
+        must_unwind = "shutdown" in self._barrier.holds or self.pending_work.may_resume_by_itself
+        if must_unwind or self.is_ending or not claim.owner.keep_warm(claim):
             self.park_now()
             return
         claim.move("park")
@@ -144,16 +174,21 @@ class Eviction:
         self._stop_timers()
 
     def _warn_of_timers(self) -> None:
-        moved = self.scheduler.moved
-        coroutines: list[Any] = [code for branch, code in moved.items() if branch.group is None or branch.code]
-        for branch in moved:
+        """Warn of each wait inside `asyncio.timeout` or `asyncio.wait_for`, whose timer cannot wake a parked run."""
+        code_by_branch = self.scheduler.moved
+        coroutines: list[Any] = [code for branch, code in code_by_branch.items() if branch.group is None or branch.code]
+        for branch in code_by_branch:
             coroutines += () if branch.hosted is None else (task.get_coro() for task in branch.hosted.tasks)
         for coroutine in filter(waits_with_timer, coroutines):
             text = f"the asyncio timeout around the wait at {await_location(coroutine)} cannot wake a parked run"
             self._claim.warn_once(f"{text}; use timeout= of the wait, or ctx.first with ctx.sleep")
 
     def park_now(self, *, keeps_place: bool = False) -> None:
-        """Release the run and unwind its code. If it can continue, it is claimable as soon as nothing holds it."""
+        """Release the run and unwind its code, even if the attempt is not idle.
+
+        If the code can continue, the run is claimable as soon as nothing holds it. With `keeps_place`, workers claim it
+        before newer runs.
+        """
         self.leave(self._release()._replace(keeps_place=True) if keeps_place else self._release())
 
     def _release(self) -> c.Yield:
@@ -171,7 +206,13 @@ class Eviction:
         )
 
     def leave(self, command: c.Command | None, done: Callable[[Operation], None] | None = None) -> None:
-        """Unwind the code. If there is a command, send it to release the run."""
+        """Give up the run, and unwind its code.
+
+        Args:
+            command: the command that releases or ends the run; None if the caller sees to that, or the run is already
+                parked.
+            done: called after the command was committed or rejected.
+        """
         self._unwind("leave", command, done)
 
     def fence(self) -> None:
@@ -183,7 +224,8 @@ class Eviction:
         if claim.is_over:
             return
         if scheduler.busy:
-            claim.owner.kill_steps(scheduler.branches)  # first: the command lets another worker repeat them
+            # Kill the step processes first, because the command lets another worker execute the same steps again.
+            claim.owner.kill_steps(scheduler.branches)
         if trigger == "leave":
             if scheduler.busy:
                 claim.owner.store_last_checkpoints(claim)
@@ -195,6 +237,7 @@ class Eviction:
         scheduler.unwind()
 
     def _send_last(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
+        """Send the command that gives up the run, after any unsent progress, which needs the claim."""
         if self.progress is not None:
             self.progress.flush()
         self._write_buffer.send(command, done)

@@ -1,4 +1,12 @@
-"""`Journal`: an attempt's side of its run's journal. It reads events, replays outcomes and appends records."""
+"""An attempt's access to its run's journal: reading events, replaying outcomes and appending records.
+
+The worker loads the stored events into the `History` before the code starts, and later events arrive through
+`Journal.apply`. An operation then either replays its recorded outcome (`Journal.replayed`), or executes and records a
+new one (`Journal.conclude`, `Journal.deliver`). New outcomes reach the code in the order of their records, because a
+replay will deliver them in that order.
+
+This module also stops a run, and asks a person, if its journal is damaged or has grown too long.
+"""
 
 from __future__ import annotations
 
@@ -32,21 +40,22 @@ T = TypeVar("T")
 
 
 class Journal:
-    """Keeps what the code has seen and what the store has in step.
+    """Keeps what the code has seen consistent with what the store has recorded.
 
     Attributes:
-        last: the newest event that it has received.
-        unread: while the attempt is loading, the events that came after the claim.
-        has_new_outcome: the attempt has recorded an outcome itself.
+        last: the newest event that the attempt has received.
+        unread: the events that were committed after the claim, while the attempt was still loading.
+        has_new_outcome: this attempt has produced an outcome, and not only replayed recorded ones.
     """
 
     last: Event | None = None
     unread: tuple[Event, ...] = ()
     has_new_outcome = _has_recorded = _is_limit_noted = False
-    # What has moved the timers so far: the run's total pause time, and the last event that skipped retry delays.
+    # The timers already account for this total pause time, and for this last event that skipped retry delays.
     _paused_us = 0
     _delays_skipped: Event | None = None
     _slice_ends_s: float | None = None
+    """The loop time at which `replayed` next lets other tasks run; None until a time slice begins."""
     _on_step_woken: Callable[[Event], None] | None = None
 
     def __init__(
@@ -59,26 +68,30 @@ class Journal:
     # ------------------------------------------------------------------ reading
 
     def new_reader(self) -> JournalReader:
-        """Return a reader for `load`."""
+        """Return a reader to pass to `load`."""
         return JournalReader(self.history, self.claim.workflow._source_version_by_former)
 
     def load(self, reader: JournalReader, events: list[Event]) -> None:
-        """Add stored events to the history, before the code starts. All pages need the same reader."""
+        """Add a page of stored events to the history, before the code starts. All pages need the same reader."""
         reader.read(events)
         self.last = events[-1]
         self._paused_us = self.claim.state.paused_us
         self._delays_skipped = self.history.shifts.skipped
 
     def keep_unread(self, events: Iterable[Event]) -> None:
-        """Keep events that arrive while the attempt is loading."""
+        """Keep events that arrive while the attempt is loading, for the worker to apply afterward."""
         self.unread += tuple(events)
 
     def listen_for_turns(self, on_step_woken: Callable[[Event], None]) -> None:
-        """Set what is called when it is the turn of a step that waits for its limit."""
+        """Register the function to call when a step that is queued under its limit is woken."""
         self._on_step_woken = on_step_woken
 
     def apply(self, changes: Mapping[int, Change]) -> bool:
-        """Take the run's new events, and call those who listen for them. Return whether timers have moved."""
+        """Apply the run's newly committed events, and call the handlers that wait for them.
+
+        Returns:
+            Whether the timers have to be recalculated, because a pause has ended or retry delays were skipped.
+        """
         history, (state, events), self.unread = self.history, changes[self.claim.key], ()
         history.counts.add(events)
         for event in events:
@@ -90,7 +103,7 @@ class Journal:
             elif event.type == STEP_WOKEN and self._on_step_woken is not None:
                 self._on_step_woken(event)
             elif event.type in ANSWERS and (handler := self._scheduler.answers.get(history.note_answer(event) or "")):
-                with suppress(Unwind):  # the run was stopped meanwhile
+                with suppress(Unwind):  # The handler may stop the run.
                     handler(changes)
         if state.paused_us == self._paused_us and history.shifts.skipped == self._delays_skipped:
             return False
@@ -99,10 +112,10 @@ class Journal:
         return True
 
     def read(self, query: Callable[..., T], *arguments: Any) -> T:
-        """Run one of the rare synchronous reads of the store.
+        """Run a query synchronously, and return its result. This blocks the event loop, so use it only for rare reads.
 
         Raises:
-            Unwind: the read failed.
+            Unwind: the read failed, and the attempt is over.
         """
         try:
             return query(*arguments)
@@ -111,7 +124,7 @@ class Journal:
             raise Unwind from error
 
     def on_read_failed(self, error: BaseException) -> None:
-        """Release the run after a failed read, or stop it for a person if the data is damaged."""
+        """Release the run after a failed read. If the data is damaged, stop the run and ask a person instead."""
         if isinstance(error, CorruptDatabaseError):
             problem = f"A record that this run needs is damaged ({error}), so it was stopped"
             self._attend(f"{problem}. Cancel it, or restore a backup.", {"reason": "damaged"})
@@ -121,12 +134,17 @@ class Journal:
     # ---------------------------------------------------------------- replaying
 
     def has_outcome(self, position: str) -> bool:
-        """Return whether the journal has an outcome for a position, and the replay may still deliver it."""
+        """Return whether the journal has an outcome for a position, and the replay is not over yet."""
         recorded = self.history.recorded.get(position)
         return recorded is not None and recorded.completed is not None and not self.cursor.is_over
 
     def is_new(self, branch: Branch | None) -> bool:
-        """Return whether a branch's current code runs for the first time, so that its output is no repetition."""
+        """Return whether a branch's current code runs for the first time, so that its output is not a duplicate.
+
+        Pass None for code that runs outside of any branch, such as a task of `ctx.host`.
+        """
+        # If the run was idle when it was parked, an earlier pass has already run the code that follows the last
+        # outcome. A replay check never runs anything for the first time.
         if (
             not self.cursor.is_over
             or (self.history.was_idle and not self._has_recorded)
@@ -137,12 +155,20 @@ class Journal:
         return branch is None or f"{branch.prefix}{branch.count + 1}" not in self.history.recorded
 
     def replayed(self, branch: Branch, position: str) -> bool:
-        """Deliver a recorded outcome at once if it is next, no other branch can run, and the time slice allows."""
+        """Consume the recorded outcome at a position without suspending the branch, if possible.
+
+        This is the fast path of a replay. It applies if the outcome is the next one, no other branch can run, and the
+        time slice is not used up.
+
+        Returns:
+            Whether the outcome was consumed. If not, the caller has to wait for it with `Scheduler.outcome`.
+        """
         cursor, scheduler = self.cursor, self._scheduler
         if scheduler.runnable != 1 or scheduler.deliveries or "spreading" in self._barrier.holds:
             return False
         if cursor.next_position != position or cursor.awaits_hosts:
             return False
+        # The fast path never yields to the event loop, so take the slow path once in each time slice.
         if cursor.delivered:
             now_s = loop_s(scheduler.loop)
             if self._slice_ends_s is None:
@@ -156,25 +182,31 @@ class Journal:
     # ------------------------------------------------------------------ writing
 
     def record(self, entry: c.Entry, *, critical: bool = True, is_seen: bool = True) -> int:
-        """Append a record, and return the number of its commit, for `WriteBuffer.mark_seen`.
+        """Append a record to the journal, and return its commit number for `WriteBuffer.mark_seen`.
 
-        No effect begins before a `critical` record is durable, if the code has seen it.
+        Args:
+            entry: the record.
+            critical: whether effects have to wait until the record is durable, once the code has seen it.
+            is_seen: whether the code sees the record at once. If not, call `WriteBuffer.mark_seen` when it does.
 
         Raises:
             Unwind: the attempt is over, or the journal has reached its limit and a person is asked.
         """
         if self.claim.is_over:
             raise Unwind
+        # This cheap test spares most records the exact check, which begins to warn at 80% of the limit.
         if self.claim.state.event >= limits.EVENTS_PER_RUN * 4 // 5:
             self._check_length()
         self._has_recorded = True
         return self.write_buffer.append(entry, critical, is_seen)
 
     async def conclude(self, branch: Branch, entry: c.Entry) -> None:
-        """Record the outcome of an operation, and return when it is the next to be delivered."""
+        """Record the outcome of a branch's operation, and return when it is that outcome's turn to be delivered."""
         scheduler, barrier = self._scheduler, self._barrier
+        # The branch may continue at once if it is the only one running, no earlier outcome is queued, and no hold
+        # objects.
         is_next = scheduler.runnable == 1 and not scheduler.deliveries and (not barrier.holds or barrier.lets_finish)
-        number, self.has_new_outcome = self.record(entry, is_seen=is_next), True
+        commit_number, self.has_new_outcome = self.record(entry, is_seen=is_next), True
         if self.history.crashes:
             self.history.note_outcome(entry.position)
         if not is_next:
@@ -182,11 +214,19 @@ class Journal:
             assert entry.position is not None
             with branch.failing(entry.type == "step.failed"):
                 await scheduler.outcome(branch, entry.position, wait)
-            self.write_buffer.mark_seen(number)
+            self.write_buffer.mark_seen(commit_number)
 
     def deliver(self, wait: Wait, value: Any, entry: c.Entry | None = None) -> None:
-        """Record an external outcome, and queue it. Effects wait for the record only if its order could vary."""
+        """Queue an outcome that came from outside the code, such as an answer or the end of a timer, for delivery.
+
+        Args:
+            wait: the wait of the branch that receives the outcome.
+            value: the value with which the wait is resolved.
+            entry: the record to append first; None if the outcome needs none.
+        """
         if entry is not None:
+            # With a single branch, a replay could not deliver outcomes in another order, so effects need not wait for
+            # this record.
             self.record(entry, critical=len(self._scheduler.branches) > 1)
             if self.history.crashes:
                 self.history.note_outcome(entry.position)
@@ -194,39 +234,53 @@ class Journal:
         self.has_new_outcome = True
 
     def mark(self, position: str, marker: Marker, value: str | None = None, *, critical: bool = True) -> None:
-        """Record a marker, once, and keep away the workers of release 0.2.0, which know none.
+        """Record a marker, which is a fact of the engine's own at a position, unless the journal already has it.
 
-        Another value replaces the earlier one. A marker that is not `critical` is lost only with all later records.
+        A different `value` replaces the earlier one. Effects do not wait for a marker that is not `critical`, but a
+        crash can lose it only together with all later records.
         """
         markers = self.history.markers
         if markers.has(position, marker) and markers.value_of(position, marker) == value:
             return
         self.history.note_patch(position, marker.name, value)
+        # Workers of releases up to 0.2.0 know no markers.
         self.write_buffer.require_format(STABLE_REPLAY)
         self.record(c.Entry(PATCH, position, marker.name, value=value), critical=critical)
 
     def after_replay(self, key: object, write: Callable[[], None]) -> None:
-        """Make a write that has no position in the code, so that replayed code cannot know whether it is new."""
+        """Make a write once the replay has caught up. Of several deferred writes with one `key`, only the last is made.
+
+        This is for writes that have no position, such as published state. Replayed code cannot know whether an earlier
+        pass has already made such a write.
+        """
         self.write_buffer.defer(key, write)
+        # Write at once if the code has got beyond the journal, or if this is the run's first pass.
         if self.has_new_outcome or not (self.history.recorded or self.history.counts["run.claimed"] > 1):
             self.write_buffer.write_deferred()
         elif self.cursor.is_over:
             self._scheduler.loop.call_soon(self.write_buffer.write_deferred)
 
     def _check_length(self) -> None:
-        claim, most = self.claim, limits.EVENTS_PER_RUN
+        """Warn once when the journal reaches 80% of its limit, and stop the run when it reaches the limit.
+
+        Raises:
+            Unwind: the run was stopped.
+        """
+        claim, max_events = self.claim, limits.EVENTS_PER_RUN
         length, advice = claim.state.length - self.history.counts.exempt_from_limit, "ctx.continue_with(...)"
-        if length >= most and claim.state.cancel == "none":  # a cleanup is limited by its time
+        # A cleanup may exceed the limit, because it has a deadline.
+        if length >= max_events and claim.state.cancel == "none":
             text = f"The run was stopped because its journal has {length} events, over the limit EVENTS_PER_RUN"
             advice = f"Cancel the run, and split its work into child runs, or into chapters with {advice}."
-            self._attend(f"{text} = {most}. {advice}", {"reason": "limit", "limit": "EVENTS_PER_RUN"})
+            self._attend(f"{text} = {max_events}. {advice}", {"reason": "limit", "limit": "EVENTS_PER_RUN"})
             raise Unwind
-        if length >= most * 4 // 5 and not (self._is_limit_noted or self.history.counts[NEAR_LIMIT]):
+        if length >= max_events * 4 // 5 and not (self._is_limit_noted or self.history.counts[NEAR_LIMIT]):
             self._is_limit_noted = True
-            self.write_buffer.send(c.Note(NEAR_LIMIT, encode({"events": length, "limit": most})))
+            self.write_buffer.send(c.Note(NEAR_LIMIT, encode({"events": length, "limit": max_events})))
             advice = f"move part of its work to child runs, or call {advice}"
-            claim.log("warning", f"this run has {length} events and stops at EVENTS_PER_RUN = {most}; {advice}")
+            claim.log("warning", f"this run has {length} events and stops at EVENTS_PER_RUN = {max_events}; {advice}")
 
     def _attend(self, prompt: str, payload: dict[str, Any]) -> None:
+        """Stop the run with an attention request for a person, and unwind its code."""
         self.write_buffer.transact(partial(open_attention_request, self.claim, prompt, encode(payload)))
         self.eviction.leave(None)

@@ -1,4 +1,9 @@
-"""The progress of a run whose own code reports none: the finished items of its maps, else what a step reports."""
+"""Derives a run's progress from its maps and steps, if the workflow's code does not report progress itself.
+
+While a `ctx.map` is running, the progress is the number of finished items. Otherwise it is the last report of a step.
+Once the workflow's code reports progress, both sources are ignored. Every stored report is an event in the journal, so
+reports are throttled, and the interval grows with the elapsed time.
+"""
 
 from __future__ import annotations
 
@@ -12,10 +17,13 @@ from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 
 _PAUSE_US = US_PER_S // 4
+"""The shortest interval between two throttled reports."""
 _SHARE = 100
-"""Reports are at least the elapsed time divided by this apart, which bounds their number however long maps take."""
+"""The interval between reports is at least the elapsed time divided by this number: 36 seconds after an hour. That
+keeps the number of reports small, however long a map takes."""
 _UNTHROTTLED_EVENTS = 100
-"""Until a run has this many events, each report of a step is stored at once. Later ones must not fill the journal."""
+"""Until a run has this many events, each report of a step is stored at once. Later reports are throttled, so that they
+do not fill the journal."""
 
 
 class Progress(NamedTuple):
@@ -27,33 +35,36 @@ class Progress(NamedTuple):
 
 
 class MapProgress:
-    """Counts the items of all concurrent maps of an attempt, and reports them a few times a second."""
+    """Counts the items of all concurrent maps of an attempt, and stores their progress or that of a step."""
 
     def __init__(self, write_buffer: WriteBuffer, cursor: ReplayCursor) -> None:
         self._write_buffer, self._claim, self._cursor = write_buffer, write_buffer.claim, cursor
         self._clock = write_buffer.claim.owner.clock
+        # The number of running maps, and the totals of all items since the first of these maps began.
         self._maps = self._total = self._done = 0
         self._began_at = 0
+        # The timer for the next report of the maps. It is set only while there are finished items to report.
         self._timer: Timer | None = None
         self._is_reported = False
         self._is_replaced = False
         self._created_at = self._clock.now()
         self._reports = 0
+        # The last report of a step that is not stored yet, and the timer that will store it.
         self._pending: Progress | None = None
         self._throttle: asyncio.TimerHandle | None = None
 
     def replace(self) -> None:
-        """Stop reporting, because the run's code reports progress of its own."""
+        """Stop deriving progress from maps and steps, because the workflow's code reports its own."""
         self._is_replaced = True
 
     def store(self, current: int, total: int, message: str | None) -> None:
-        """Store the progress of the run."""
+        """Store the run's progress without throttling, unless the attempt is over."""
         if not self._claim.is_over:
             text = None if message is None else str(message)[: limits.TEXT_CHARACTERS]
             self._write_buffer.send(c.SetProgress(self._claim.epoch, int(current), int(total), text))
 
     def begin(self, items: int) -> None:
-        """Add a map with this many items."""
+        """Add a map with this many items. The counts start again from zero if no other map is running."""
         if not self._maps:
             self._total = self._done = 0
             self._began_at, self._is_reported = self._clock.now(), False
@@ -62,7 +73,10 @@ class MapProgress:
         self._total += items
 
     def count(self) -> None:
-        """Count a finished item. Replayed items, and items that end because the run unwinds, cause no report."""
+        """Count a finished item, and schedule a report.
+
+        Replayed items cause no report, and items that end because the run is unwound are not counted.
+        """
         if self._claim.is_over:
             return
         self._done += 1
@@ -71,17 +85,20 @@ class MapProgress:
             self._timer = self._clock.call_at(now + max(_PAUSE_US, (now - self._began_at) // _SHARE), self.flush)
 
     def end(self) -> None:
-        """Remove a map that has ended. If all maps were quick, nothing is ever reported."""
+        """Remove a map that has ended. After the last map, store the final count if an earlier count was stored.
+
+        So maps that finish before their first report is due never report anything.
+        """
         self._maps -= 1
         if self._maps:
             return
-        shown = self._claim.state  # an earlier attempt may have reported them
-        if self._is_reported or (shown.progress_total == self._total and shown.progress_current < self._done):
+        state = self._claim.state  # An earlier attempt may have stored a count for the same maps.
+        if self._is_reported or (state.progress_total == self._total and state.progress_current < self._done):
             self.flush()
         self._disarm()
 
     def step_reported(self, progress: Progress) -> None:
-        """Make the progress of a step that of the run, unless the run has another source for it."""
+        """Use a step's report as the run's progress, unless a map is running or the workflow reports its own."""
         if self._is_replaced or self._maps:
             return
         self._pending = progress
@@ -89,12 +106,13 @@ class MapProgress:
         if max(self._claim.state.event, self._reports) < _UNTHROTTLED_EVENTS:
             self.flush_report()
         elif self._throttle is None:
-            # In real time: a timer would make a virtual clock jump.
-            pause_us = max(_PAUSE_US, (self._clock.now() - self._created_at) // _SHARE)
-            self._throttle = self._claim.owner.loop.call_later(pause_us / US_PER_S, self.flush_report)
+            # Use the event loop's real time, because a timer of the engine's clock would make a test's virtual clock
+            # jump.
+            interval_us = max(_PAUSE_US, (self._clock.now() - self._created_at) // _SHARE)
+            self._throttle = self._claim.owner.loop.call_later(interval_us / US_PER_S, self.flush_report)
 
     def flush_report(self) -> None:
-        """Store the last report of a step, if it was held back."""
+        """Store the last report of a step, if throttling has delayed it."""
         progress, self._pending = self._pending, None
         if self._throttle is not None:
             self._throttle.cancel()
@@ -103,7 +121,7 @@ class MapProgress:
             self.store(*progress)
 
     def flush(self) -> None:
-        """Report all pending progress now."""
+        """Store all pending progress now, of steps and of maps."""
         self.flush_report()
         if self._timer is None:
             return

@@ -1,7 +1,13 @@
 """Orders the outcomes that an attempt waits for by when they happened: timers, answers and the ends of child runs.
 
-An outcome enters the journal when it is next by its stored time, not when a worker notices it. So a worker that claims
-the run late delivers the same order as one that held it all along.
+An outcome enters the journal when it is next by its stored time, and not when a worker notices it. So a worker that
+claims the run late delivers the same order as one that held it all along. `Attempt.pump` calls
+`OutcomeQueue.deliver_next` whenever all branches are suspended.
+
+The order matters most in a *race* (`ctx.first`), where it picks the winner. The *lag* of a race is how long after it
+happened the last outcome was delivered, and it must not count against that outcome's branch. For example, an answer
+arrives at 10:00, a competing timer ends at 10:05, and a worker claims the run at 11:00. The lag is one hour, so a
+one-minute step after the answer counts as ending at 10:01, and still beats the timer.
 """
 
 from __future__ import annotations
@@ -21,16 +27,17 @@ from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._store.transaction import Operation
 
 _BATCH_SIZE = 200
-"""At most so many outcomes are recorded before they are delivered: a late worker may find thousands."""
+"""At most this many outcomes are recorded before they are delivered, because a late worker may find thousands."""
 
 
 class Moment(NamedTuple):
-    """When something happened. At the same instant, the lower numbers come first.
+    """When an outcome happened. Moments sort by their fields, so the numbers break ties between equal instants.
 
     Attributes:
-        event: the number of the run's event that records it; for a timer, of the event that set the timer.
-        message: the number of the message, if it is one.
-        is_early: it happened before the code waited for it.
+        at: the instant, in microseconds.
+        event: the number of the run's event that records the outcome; for a timer, of the event that set the timer.
+        message: the number of the message, if the outcome is one.
+        is_early: the outcome happened before the code waited for it.
     """
 
     at: int
@@ -40,12 +47,15 @@ class Moment(NamedTuple):
 
 
 class _Item(NamedTuple):
-    """An outcome, or a timer that becomes one.
+    """An entry of the queue: an outcome, or a timer that becomes an outcome when it ends.
 
     Attributes:
-        entry: the record to write when it is delivered.
-        until: for a timer, its end without later pauses.
-        paused_us: for a timer, the run's total pause time when it was set.
+        number: the order in which items were added. It is unique, so a comparison never reaches the later fields.
+        entry: the record to append when the item is delivered; None if it needs none.
+        value: the value with which the `wait` is resolved.
+        until: for a timer, when it would end if the run were not paused later.
+        paused_us: for a timer, the run's total pause time when the timer was set.
+        is_retry: the timer is a retry delay, which a person can skip.
     """
 
     moment: Moment
@@ -60,16 +70,17 @@ class _Item(NamedTuple):
 
 
 class _Alarm(NamedTuple):
-    """The next `pump` of the attempt that the queue has scheduled."""
+    """The scheduled call of the attempt's `pump`."""
 
     at: int
-    timer: Timer  # of the worker's clock
+    timer: Timer  # A timer of the worker's clock.
 
 
 class OutcomeQueue:
-    """The undelivered outcomes and the timers of an attempt.
+    """The timers of an attempt, and the outcomes that have happened but are not in its journal yet.
 
-    In a `ctx.first` they are delivered one at a time, so a branch can reach its next wait before a later one arrives.
+    In a race, outcomes are delivered one at a time, so that a branch can reach its next wait before a later outcome of
+    another branch is delivered.
     """
 
     def __init__(self, journal: Journal, barrier: StartBarrier) -> None:
@@ -77,17 +88,22 @@ class OutcomeQueue:
         self._claim, self._clock = journal.claim, journal.claim.owner.clock
         journal.eviction.pending_work.watch(self)
         self._numbers = itertools.count()
+        # Two heaps: the timers, and all other outcomes.
         self._timers: list[_Item] = []
         self._arrived: list[_Item] = []
+        # The waits of branches that already have an outcome, and only wait for their turn to record it.
         self._steps: set[Wait] = set()
+        # The waits for child runs that have lost a race, each with that race.
         self._withdrawn: dict[Wait, BranchGroup | None] = {}
         self._alarm: _Alarm | None = None
+        # Every outcome that was stored up to this instant is known to this process; see `_must_check`.
         self._checked_at = 0
 
     # ----------------------------------------------------------------------- adding
 
     def add(self, moment: Moment, branch: Branch, wait: Wait, entry: c.Entry | None, value: Any) -> None:
-        """Add an outcome that a branch waits for."""
+        """Add an outcome that a branch waits for. On delivery, `entry` is recorded and `wait` receives `value`."""
+        # The end of a withdrawn child run sorts first, because its time must not affect the race.
         moment = Moment(0, is_early=True) if wait in self._withdrawn else moment
         heapq.heappush(self._arrived, _Item(moment, next(self._numbers), branch, wait, entry, value))
 
@@ -102,27 +118,44 @@ class OutcomeQueue:
         *,
         is_retry: bool = False,
     ) -> None:
-        """Resolve a wait at `until`, postponed by the time that the run is paused beyond `paused_us`."""
+        """Add a timer that resolves a wait. Later pauses of the run postpone the timer.
+
+        Args:
+            until: when the timer ends if the run is not paused.
+            paused_us: the run's total pause time when the timer was set. Any pause time beyond that is added to
+                `until`.
+            event: the number of the event that set the timer.
+            branch: the branch that waits.
+            wait: the wait to resolve.
+            entry: the record to append when the timer ends, if any.
+            is_retry: whether the timer is a retry delay, which a person can skip.
+        """
         item = _Item(Moment(until, event), next(self._numbers), branch, wait, entry, None, until, paused_us, is_retry)
         heapq.heappush(self._timers, self._shifted(item))
 
     def shift(self) -> None:
-        """Move the timers after a pause has ended, or retry delays were skipped."""
+        """Recalculate when the timers end, after a pause has ended or retry delays were skipped."""
+        # A sorted list is a valid heap.
         self._timers = sorted(map(self._shifted, self._timers))
 
     def _shifted(self, timer: _Item) -> _Item:
+        """Return a timer with its end adjusted for pauses and skipped delays, and store that end in its wait."""
         shifts, until, paused_us = self._journal.history.shifts, timer.until, timer.paused_us
-        end = until + self._claim.state.paused_us - paused_us
-        for began, ended in reversed(shifts.pauses):
-            if end <= ended:  # the timer was due before that pause, but had not been noticed
-                end = max(until, end - (ended - began))
+        ends_at = until + self._claim.state.paused_us - paused_us
+        for paused_at, resumed_at in reversed(shifts.pauses):
+            if ends_at <= resumed_at:  # The timer was already due before this pause, so the pause does not postpone it.
+                ends_at = max(until, ends_at - (resumed_at - paused_at))
+        # A skip ends only the retry delays that had begun before it.
         if timer.is_retry and shifts.skipped is not None and shifts.skipped.number >= timer.moment.event:
-            end = min(end, shifts.skipped.at)
-        timer.wait.expect_at(end)
-        return timer if end == timer.moment.at else timer._replace(moment=timer.moment._replace(at=end))
+            ends_at = min(ends_at, shifts.skipped.at)
+        timer.wait.expect_at(ends_at)
+        return timer if ends_at == timer.moment.at else timer._replace(moment=timer.moment._replace(at=ends_at))
 
     def withdraw(self, branch: Branch, wait: Wait) -> None:
-        """Mark a child run as the loser of a `ctx.first`. The race waits for it, but its end time does not count."""
+        """Mark the child run that a branch waits for as the loser of a race.
+
+        The race still waits for the child run to end, but the time of that end does not affect the order.
+        """
         self._withdrawn[wait] = branch.race
         for item in [item for item in self._arrived if item.wait is wait]:
             self._arrived.remove(item)
@@ -130,9 +163,14 @@ class OutcomeQueue:
             self.add(item.moment, branch, wait, item.entry, item.value)
 
     async def await_turn(self, branch: Branch, race: BranchGroup, outcome: c.Entry) -> None:
-        """After a step has ended in a `ctx.first`, wait until all earlier outcomes are in the journal."""
+        """Suspend a branch whose step has ended in a race, until all earlier outcomes are in the journal.
+
+        If the wait is interrupted, the step's `outcome` is added to the journal as a late outcome.
+        """
+        # Nothing can precede the step if no answer is awaited, no read is in flight and no item is due.
         if not (self._scheduler.answers or self._scheduler.pending_lookups or self._next()):
             return
+        # In a race that lags, the step counts as having ended earlier by that lag.
         event = race.event if race.lag else self._claim.seen + 1
         try:
             await self._await(Moment(self._clock.now() - race.lag, event), branch)
@@ -141,16 +179,21 @@ class OutcomeQueue:
             raise
 
     async def await_old_turn(self, branch: Branch, outcome: Event) -> None:
-        """Before a retry reuses an outcome where the order matters, wait for those that originally preceded it."""
+        """Suspend a branch that reuses an outcome in a retry, until the outcomes that preceded it are delivered.
+
+        The order matters only for a branch that runs the user's code or is in a race, so other branches do not wait.
+        """
         if branch.code is not None or branch.race is not None:
             await self._await(Moment(outcome.at, outcome.number, is_early=True), branch)
 
     async def _await(self, moment: Moment, branch: Branch) -> None:
+        """Suspend a branch until everything that happened before a moment has been delivered."""
         wait = Wait()
         self.add(moment, branch, wait, None, None)
         self._steps.add(wait)
         try:
-            with contextlib.suppress(BranchStopped):  # the branch has lost, but its outcome is still recorded
+            # If the branch loses the race meanwhile, its outcome is still recorded.
+            with contextlib.suppress(BranchStopped):
                 await self._scheduler.wait_on(branch, wait, is_busy=True)
         finally:
             self._steps.discard(wait)
@@ -159,96 +202,124 @@ class OutcomeQueue:
 
     @property
     def has_arrived(self) -> bool:
-        """Whether an outcome other than a timer is undelivered."""
+        """Whether an outcome other than a timer is waiting to be delivered."""
         return _first(self._arrived) is not None
 
     @property
     def wake_at(self) -> int | None:
-        """When the earliest timer ends."""
+        """When the earliest timer ends; None if there is no timer."""
         timer = _first(self._timers)
         return None if timer is None else timer.moment.at
 
     def _next(self) -> _Item | None:
+        """Return the earliest item that is due, without removing it; None if no item is due."""
         arrived, timer = _first(self._arrived), _first(self._timers) if self._timers else None
         if timer is None or timer.moment.at > self._clock.now():
             return arrived
         return timer if arrived is None else min(arrived, timer)
 
     def deliver_next(self) -> bool:
-        """Record and queue the next outcomes, and return whether there were any. All branches are suspended."""
-        has_moved = False
+        """Record the outcomes that are due, queue them for their branches, and return whether there were any.
+
+        Call this only while all branches are suspended. If it runs out of due items, it schedules a `pump` for the next
+        timer.
+        """
+        has_delivered = False
         if self._barrier.is_paused and not self._steps:
-            return False  # a step's outcome must be recorded even then, after all that preceded it
-        left = _BATCH_SIZE
+            # A paused run gets no outcomes, unless a finished step has to be recorded after those that preceded it.
+            return False
+        remaining = _BATCH_SIZE
+        # A read that is still in flight may produce an earlier outcome.
         while not self._scheduler.pending_lookups and (item := self._next()) is not None:
             race = item.branch.race
-            if race is not None and (has_moved or self._must_check(item) or self._must_wait(item, race)):
-                return has_moved
+            # An outcome in a race is delivered alone, and only once no earlier outcome can still turn up.
+            if race is not None and (has_delivered or self._must_check(item) or self._must_wait(item, race)):
+                return has_delivered
             heapq.heappop(self._arrived if self._arrived and self._arrived[0] is item else self._timers)
             self._deliver(item, race)
-            has_moved, left = True, left - 1
-            if race is not None or item.wait in self._steps or self._claim.is_over or not left:
+            has_delivered, remaining = True, remaining - 1
+            if race is not None or item.wait in self._steps or self._claim.is_over or not remaining:
                 return True
         if self._timers or self._alarm:
             self._set_alarm(None if self._scheduler.pending_lookups else self.wake_at)
-        return has_moved
+        return has_delivered
 
     def _deliver(self, item: _Item, race: BranchGroup | None) -> None:
+        """Record an item's outcome and queue it, or resume a branch that records its own outcome."""
         if self._withdrawn.pop(item.wait, None) is None and race is not None:
             self._note_lag(item, race)
         self._journal.eviction.activate()
         if item.wait in self._steps:
             self._scheduler.resolve(item.wait)
             return
-        with contextlib.suppress(Unwind):  # the run was stopped meanwhile
+        with contextlib.suppress(Unwind):  # Recording the outcome may stop the run.
             self._journal.deliver(item.wait, item.value, item.entry)
 
     def _note_lag(self, item: _Item, race: BranchGroup) -> None:
-        """Note how late an outcome is delivered, so that the delay does not count against the rest of its branch."""
-        branch, (at, event, _, is_early) = item.branch, item.moment
+        """Store how late an outcome is delivered, so that the delay does not count against the rest of its branch."""
+        branch, (happened_at, event, _, is_early) = item.branch, item.moment
         pauses = self._journal.history.shifts.pauses
-        at = next((ended for began, ended in pauses if began <= at < ended), at)
-        lag = max(0, self._clock.now() - at)
+        # An outcome that arrived during a pause counts from the end of that pause.
+        happened_at = next(
+            (pause_ended_at for paused_at, pause_ended_at in pauses if paused_at <= happened_at < pause_ended_at),
+            happened_at,
+        )
+        lag = max(0, self._clock.now() - happened_at)
+        # An outcome that was there before the code waited for it cannot increase the lag.
         race.note_lag(min(lag, race.lag) if is_early else lag, event)
-        before = branch.ready_since
-        if item.entry is not None and (before is not None or not is_early):
-            _, resumed_at = pauses[-1] if pauses else (at, at)
-            branch.note_wait(max(at, before or at, resumed_at))
+        # Store when the wait ended, because a sleep that directly follows it counts from then.
+        previous_wait_ended_at = branch.ready_since
+        if item.entry is not None and (previous_wait_ended_at is not None or not is_early):
+            _, resumed_at = pauses[-1] if pauses else (happened_at, happened_at)
+            branch.note_wait(max(happened_at, previous_wait_ended_at or happened_at, resumed_at))
 
     def _must_check(self, item: _Item) -> bool:
-        """Return whether an earlier outcome may be stored that this process has not seen; if so, commit to see."""
-        at = item.moment.at
-        if at <= self._checked_at or not self._scheduler.answers:
+        """Return whether an item has to wait because the store may have an earlier outcome that is unknown here.
+
+        Another process may have answered a request, or a request may have expired. To find out, this method sends a
+        command, whose commit applies the expiries and returns the run's newest state. The attempt is pumped again after
+        that commit.
+        """
+        happened_at = item.moment.at
+        if happened_at <= self._checked_at or not self._scheduler.answers:
             return False
         expiries = (request.expires_at for request in self._claim.state.requests if request.is_open)
-        if at <= self._claim.state.updated_at and not any(end is not None and end <= at for end in expiries):
+        # The known state is newer than the item, and has no expiry to apply before it.
+        if happened_at <= self._claim.state.updated_at and not any(
+            expires_at is not None and expires_at <= happened_at for expires_at in expiries
+        ):
             return False
         now = self._clock.now()
 
-        def checked(operation: Operation) -> None:
-            self._checked_at = max(at, now)
+        def on_checked(operation: Operation) -> None:
+            self._checked_at = max(happened_at, now)
             if operation.error is not None:
                 self._claim.lose(operation.error)
             self._scheduler.pump()
 
         self._journal.write_buffer.send(
-            c.TimerDue(ends_cleanup=False), self._scheduler.expect(checked, is_busy=True, for_outcome=True)
+            c.TimerDue(ends_cleanup=False), self._scheduler.expect(on_checked, is_busy=True, for_outcome=True)
         )
         return True
 
     def _must_wait(self, item: _Item, race: BranchGroup) -> bool:
-        """Return whether the steps of a lagging race could still finish before this outcome, but for the lag."""
+        """Return whether an item has to wait because work in its race could still beat it, allowing for the lag.
+
+        If so, schedule a `pump` for the instant after which no such work can come first.
+        """
         scheduler, until = self._scheduler, item.moment.at + race.lag
         if not race.lag or until < self._clock.now() or self._steps:
-            return False  # the next item is no later than a step that has ended
-        is_ending = any(its is race and not wait.done() for wait, its in self._withdrawn.items())
-        if not is_ending and not (scheduler.busy and any(one.works_in(race) for one in scheduler.branches.values())):
+            return False  # A finished step in `_steps` is queued behind this item, so it has not beaten the item.
+        has_ending_child = any(its_race is race and not wait.done() for wait, its_race in self._withdrawn.items())
+        if not has_ending_child and not (
+            scheduler.busy and any(branch.works_in(race) for branch in scheduler.branches.values())
+        ):
             return False
         self._set_alarm(until + 1)
         return True
 
     def _set_alarm(self, at: int | None) -> None:
-        """Schedule a `pump` of the attempt for an instant, or none."""
+        """Schedule a `pump` of the attempt for an instant, in place of any earlier schedule. None only cancels."""
         if self._alarm is None or self._alarm.at != at:
             self.close()
             if at is not None:
@@ -259,14 +330,14 @@ class OutcomeQueue:
         self._scheduler.pump()
 
     def close(self) -> None:
-        """Cancel the alarm."""
+        """Cancel the scheduled `pump`. The items stay in the queue, so a warm attempt can continue to use it."""
         if self._alarm is not None:
             self._alarm.timer.cancel()
             self._alarm = None
 
 
 def _first(heap: list[_Item]) -> _Item | None:
-    """Return the earliest item that a branch still waits for."""
+    """Return the earliest item of a heap that a branch still waits for, and drop the ended waits before it."""
     while heap and heap[0].wait.done():
         heapq.heappop(heap)
     return heap[0] if heap else None

@@ -1,8 +1,10 @@
-"""`PendingWork`: is an attempt still moving, or can only a person, a timer or another run move it?
+"""Determines whether an attempt can make progress by itself, or waits for a person, a timer or another run.
 
-The `Scheduler` counts each kind of work. Which kinds matter depends on what the caller is about to do, so there are
-several questions, and this module answers all that combine counts. An x marks the work that makes an answer true (for
-`is_idle` and `has_seen_outcomes`, false):
+The `Scheduler` counts each kind of work: branches that can run; *busy* work, such as steps and commits; *foreign
+awaits*, in which the code awaits something other than a context operation; *lookups*, which are reads and commits that
+may produce an outcome; and recorded outcomes that are queued for delivery. Which kinds matter depends on what the
+caller is about to do, so every condition that combines the counts is defined here. In this table, an x marks the work
+that makes a property true (for `is_idle` and `has_seen_outcomes`, false):
 
                              runnable  busy  foreign  pending  queued   what else
                              code      work  await    lookup   outcome
@@ -30,20 +32,26 @@ from osprotocol._runtime.replay.cursor import ReplayCursor
 
 
 class Upcoming(Protocol):
-    """The timers and outcomes that will move a waiting run: its `OutcomeQueue`."""
+    """The timers and unrecorded outcomes that will resume a waiting run. `OutcomeQueue` implements this protocol."""
 
     @property
-    def wake_at(self) -> int | None: ...
+    def wake_at(self) -> int | None:
+        """When the earliest timer ends; None if there is no timer."""
+
     @property
-    def has_arrived(self) -> bool: ...
-    def close(self) -> None: ...
+    def has_arrived(self) -> bool:
+        """Whether an outcome other than a timer is waiting to be delivered."""
+
+    def close(self) -> None:
+        """Cancel the scheduled wakeup of the attempt."""
 
 
 class PendingWork:
-    """Answers what an attempt still has to do by itself. It only reads the other parts.
+    """A read-only view of the work that an attempt still has to do by itself.
 
     Attributes:
-        upcoming: None until the code waits for a timer or an outcome, and again after the code has ended.
+        upcoming: the attempt's `OutcomeQueue`. It is None until the code waits for a timer or an outcome, and again
+            after the code has ended.
     """
 
     upcoming: Upcoming | None = None
@@ -54,7 +62,7 @@ class PendingWork:
         self._cursor = cursor
 
     def watch(self, upcoming: Upcoming | None) -> None:
-        """Take these timers and outcomes into account, so that a parked run is woken for them."""
+        """Set the timers and outcomes to take into account, so that a parked run is woken for them."""
         self.upcoming = upcoming
 
     # ---------------------------------------------------------- what happens now
@@ -69,15 +77,15 @@ class PendingWork:
 
     @property
     def has_work_in_flight(self) -> bool:
-        """Whether a step, a commit, a read or a foreign await is under way. Its end will move the attempt."""
+        """Whether a step, a commit, a read or a foreign await is under way, whose end will resume the attempt."""
         return bool(self._scheduler.busy or self._scheduler.foreign)
 
     @property
     def is_active(self) -> bool:
         """Whether a branch can run, or work is in flight.
 
-        Unlike for `is_idle`, a foreign await counts, because the code continues after it. A queued outcome does not,
-        because a hold may keep it back for good.
+        This is not the opposite of `is_idle`. A foreign await counts here, because the code continues after it. A
+        queued outcome does not, because a hold may keep it from ever being delivered.
         """
         return bool(self._scheduler.runnable) or self.has_work_in_flight
 
@@ -96,7 +104,7 @@ class PendingWork:
 
     @property
     def wake_at(self) -> int | None:
-        """When the next timer of the code ends; None if it has none."""
+        """When the code's next timer ends; None if the code has no timer."""
         return None if self.upcoming is None else self.upcoming.wake_at
 
     @property
@@ -108,7 +116,7 @@ class PendingWork:
 
     @property
     def has_seen_outcomes(self) -> bool:
-        """Whether the code has received every recorded outcome, and has got to the waits that follow them."""
+        """Whether the code has received every recorded outcome, and has reached the waits that follow them."""
         return not (self._scheduler.runnable or self._scheduler.deliveries) and self._cursor.is_over
 
     @property
@@ -117,7 +125,10 @@ class PendingWork:
         return self.has_work_in_flight or self.has_ready_work or not self.has_seen_outcomes or self._has_to_end()
 
     def _has_to_end(self) -> bool:
-        """Return whether the attempt is out of time, and waits for no rollback. No timer would wake it again."""
+        """Return whether the attempt is halted or out of time, and has no rollback to wait for.
+
+        No timer would wake such a run, so it has to be claimed again in order to end.
+        """
         if not (self._barrier.is_halted or is_overdue(self._scheduler.claim.state)):
             return False
         return not any(branch.rolls_back for branch in self._scheduler.branches.values())
@@ -136,15 +147,15 @@ class PendingWork:
 
     @property
     def may_resume_by_itself(self) -> bool:
-        """Whether a lookup or a foreign await could resume an idle attempt. Then it cannot be kept as a warm copy."""
+        """Whether a lookup or a foreign await could resume an idle attempt, which therefore cannot be kept warm."""
         return bool(self._scheduler.pending_lookups or self._scheduler.foreign)
 
     @property
     def has_work_besides_slots(self) -> bool:
-        """Whether an attempt whose steps wait for slots of this worker does or awaits anything else.
+        """Whether an attempt whose steps wait for this worker's slots is doing or awaiting anything else.
 
-        Only a run that does not is moved to another worker. Those waits are `busy` work, so that count is left out:
-        compare it with the number of waits.
+        Only a run that has no other work is moved to another worker. The waits for slots count as `busy`, so that count
+        is ignored here, and the caller has to compare it with the number of those waits.
         """
         scheduler = self._scheduler
         if scheduler.runnable or scheduler.pending_lookups or scheduler.waits:

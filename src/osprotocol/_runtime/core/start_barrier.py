@@ -1,7 +1,11 @@
-"""`StartBarrier`: may this branch start something new? The reasons to hold an attempt are one set.
+"""Decides whether a branch may start something new, and queues the branches that may not.
 
-The barrier also knows whether the run's cancel has yet to reach the code. `Cancellation` takes it through these
-stages, and every other part asks the barrier:
+Nothing new may start during a replay, or while the attempt has a *hold*: a reason such as a pause, a stopping worker or
+a cancel that the code has yet to receive. Several holds can apply at once, so they form a set. `Attempt.pass_boundary`
+checks `is_blocked` and calls `enqueue`, and `Attempt.pump` calls `admit` once the barrier is open.
+
+The barrier also knows whether the run's cancel has reached the code. `Cancellation` moves it through these stages, and
+every other part reads them from the barrier:
 
     stage                              is_cancel_pending  is_cancel_held_back  which branches may start something
     the run is not cancelling          False              False                all
@@ -24,92 +28,118 @@ from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.replay.cursor import ReplayCursor
 
 Reason: TypeAlias = Hold | Literal["shutdown", "cancel", "spreading", "mismatch", "check", "interrupt", "halt"]
-"""Beside the holds of the run itself: its worker stops; its cancel is not delivered yet; a cancel spreads among the
-tasks of a `ctx.host`; its code does not fit the journal; it is only replayed, for `osp check`; `osp run` asks
-what to do after Ctrl-C; it ends as soon as the undos of its sagas have run."""
+"""A reason to hold an attempt: a `Hold` of the run itself, or one of these.
+
+- ``shutdown``: the worker is stopping.
+- ``cancel``: the code has yet to receive the run's cancel.
+- ``spreading``: a cancel or an outcome is passing between the tasks of a `ctx.host`.
+- ``mismatch``: the code does not match the journal.
+- ``check``: the attempt is a replay check, which must have no effects.
+- ``interrupt``: `osp run` is asking the user what to do after Ctrl-C.
+- ``halt``: the attempt ends as soon as the undos of its sagas have run.
+"""
 _PAUSES = frozenset((*get_args(Hold), "shutdown"))
+"""The holds that may last long. They also keep new outcomes from being delivered, and let the run be parked."""
 _ONLY_STOP_STARTS = frozenset(("queue", "shutdown"))
-"""In a paused queue or a stopping worker, a run may end if it needs no further step."""
+"""The holds under which a run may still end, if it needs no further step: a paused queue and a stopping worker."""
 _NONE: frozenset[Reason] = frozenset()
 QUIET_ROUNDS = 25
-"""An outcome spreads between tasks within a few loop iterations, however busy the machine is."""
+"""How many loop iterations the tasks of a `ctx.host` get to pass an outcome or a cancel on to each other.
+
+The bound is in iterations and not in time, so it holds however busy the machine is.
+"""
 
 
 class CancelShield(Protocol):
-    """The cleanup for which a run's cancel is held back; see `shield.py`."""
+    """What the barrier needs to know of the cleanup for which a run's cancel is held back; see `shield.py`."""
 
     def covers(self, branch: Branch) -> bool:
         """Return whether the current operation of a branch is part of a cleanup."""
 
     def is_needed(self) -> bool:
-        """Return whether some cleanup can get further in the time that is left."""
+        """Return whether some cleanup can still make progress in the time that is left."""
 
 
 class StartBarrier:
-    """Keeps branches from starting anything while the attempt is held, or replays.
+    """Keeps branches from starting anything while the attempt is held or is replaying.
 
     Attributes:
-        holds: nothing starts unless it is empty.
-        is_paused: one of them may last, so new outcomes are not delivered either, and the run can be parked.
-        waiting: the branches at the gate.
+        holds: the reasons why nothing may start. `is_open` has the exceptions.
+        is_paused: one of the holds may last long, so new outcomes are not delivered either, and the run can be parked.
+        waiting: the waits of the branches that `admit` resumes, in order; None or empty if there are none.
         is_cancel_pending: the run is cancelling, and its code has yet to receive the cancel.
         shield: the cleanup that the pending cancel waits for; None unless the cancel is held back.
     """
 
     is_cancel_pending = False
     shield: CancelShield | None = None
-    _waiting_for_cancel: list[Wait]  # the branches that the shield does not cover; set with the shield
+    _waiting_for_cancel: list[Wait]  # The waits of the branches that the shield does not cover. Set with `shield`.
     _barred: dict[Callable[[Branch], bool], list[Wait]] | None = None
+    """For each predicate that was passed to `bar`, the waits of the branches that it blocks."""
 
     def __init__(self, scheduler: Scheduler, cursor: ReplayCursor) -> None:
         self.scheduler, self._claim, self._cursor = scheduler, scheduler.claim, cursor
+        # `_stored` is the hold that comes from the run's state. `_spreading` counts the calls of `let_cancel_spread`
+        # that are still counting down.
         self._stored, self._spreading = hold_on(self._claim.state), 0
         self.holds = _NONE if self._stored is None else _NONE | {self._stored}
         self.is_paused = self._stored is not None
         self.waiting: list[Wait] | None = None
+        # The run may already be out of time.
         if self._claim.state.due_at is not None:
             self.update()
 
     def hold(self, reason: Reason, applies: bool = True) -> None:
-        """Add a reason, or remove it if it no longer `applies`."""
+        """Add a reason to the `holds`, or remove it if `applies` is false."""
         self.holds = self.holds | {reason} if applies else self.holds - {reason}
         self.is_paused = not _PAUSES.isdisjoint(self.holds)
         self.is_cancel_pending = "cancel" in self.holds
 
     def update(self) -> None:
-        """Apply the hold that the run's state has now, or that of a timeout which its worker has yet to record."""
+        """Replace the hold that comes from the run's state, after that state has changed.
+
+        A timeout holds the attempt as soon as it is due, even before the worker has recorded it.
+        """
         state = self._claim.state
-        before, self._stored = self._stored, hold_on(state)
+        previous_hold, self._stored = self._stored, hold_on(state)
         if self._stored is None and state.due_at is not None and is_out_of_time(state, self._claim.owner.clock.now()):
             self._stored = "timeout"
         if self._stored == "timeout" and self.is_halted:
-            self._stored = None  # the undos outlast it
-        if before is not None:
-            self.hold(before, applies=False)
+            self._stored = None  # The undos of a halted attempt must run in spite of the timeout.
+        if previous_hold is not None:
+            self.hold(previous_hold, applies=False)
         if self._stored is not None:
             self.hold(self._stored)
+        # Check the hold again, because it ends once the run is cancelling.
         if "interrupt" in self.holds:
             self.set_interrupted(True)
 
     def halt(self) -> None:
-        """From now on, let only the branches pass that run undos."""
+        """Block all branches for the rest of the attempt, except those that run the undos of a saga."""
         self.hold("halt")
         self.update()
 
     @property
     def is_halted(self) -> bool:
-        """See `halt`."""
+        """Whether only the branches that run the undos of a saga may still start anything."""
         return "halt" in self.holds
 
     def _is_shut_out(self, branch: Branch) -> bool:
         return self.is_halted and not branch.rolls_back
 
     def set_interrupted(self, is_interrupted: bool) -> None:
-        """Hold the run after Ctrl-C, or let it continue. The cleanup of a cancel is not held: it has a deadline."""
+        """Hold the run after Ctrl-C, or let it continue.
+
+        A run that is cancelling is not held, because its cleanup has a deadline.
+        """
         self.hold("interrupt", is_interrupted and self._claim.state.cancel != "cancelling")
 
     def let_cancel_spread(self, then: Callable[[], None] = lambda: None) -> None:
-        """Let nothing start, and deliver nothing, while a cancel spreads from task to task."""
+        """Start and deliver nothing for `QUIET_ROUNDS` loop iterations, and then call `then`.
+
+        The tasks of a `ctx.host` are not branches, so the scheduler cannot see when they have all reacted to a cancel
+        or an outcome. This hold gives them the time. Calls may overlap, and the hold ends with the last one.
+        """
 
         def count_down(rounds: int) -> None:
             if rounds:
@@ -125,32 +155,40 @@ class StartBarrier:
         count_down(QUIET_ROUNDS)
 
     def is_blocked(self, branch: Branch) -> bool:
-        """Return whether the branch may start nothing now, even if everything is committed."""
+        """Return whether a branch may start nothing now, even if all earlier writes are committed."""
         if self.holds and (not self.is_open or self._awaits_cancel(branch) or self._is_shut_out(branch)):
             return True
         if self._claim.is_over or not self._cursor.is_caught_up:
             return True
         if self._barred and self._waits_at_bar(branch) is not None:
             return True
+        # After a sibling's failure is recorded, nothing may start, even before that failure has stopped the group.
         return branch.group is not None and (branch.is_stopped or branch.may_be_stopped)
 
     def bar(self, includes: Callable[[Branch], bool]) -> None:
-        """Let some branches start nothing until `unbar`, while the others go on. They are not `waiting` meanwhile."""
+        """Block the branches for which a predicate is true until `unbar`, while the other branches continue.
+
+        The blocked branches are not among the `waiting` ones, so `admit` does not resume them.
+        """
         self._barred = {**(self._barred or {}), includes: []}
 
     def unbar(self, includes: Callable[[Branch], bool]) -> None:
-        """End a `bar`, and let its branches check the gate again."""
+        """Remove a predicate that was passed to `bar`, and resume its branches, which check the barrier again."""
         assert self._barred is not None
         for wait in self._barred.pop(includes):
             self.scheduler.resolve(wait)
 
     def _waits_at_bar(self, branch: Branch) -> list[Wait] | None:
-        """Return the waits at the first bar that includes a branch; None if no bar does."""
+        """Return the list of waits of the first `bar` predicate that blocks a branch; None if none does."""
         return next((waits for includes, waits in (self._barred or {}).items() if includes(branch)), None)
 
     @property
     def is_open(self) -> bool:
-        """Whether the holds let any branch pass."""
+        """Whether the holds let at least some branches pass.
+
+        A halt lets undos pass, and a cancel that is held back lets the shielded cleanup pass. `is_blocked` decides for
+        a particular branch.
+        """
         holds = self.holds and self.holds - {"halt"}
         return not holds or (self.is_cancel_held_back and holds == {"cancel"})
 
@@ -163,28 +201,35 @@ class StartBarrier:
         return self.shield is not None
 
     def hold_back_cancel(self, shield: CancelShield) -> None:
-        """Let the branches that a shield covers pass the pending cancel. The others are not `waiting` meanwhile."""
+        """Let the branches that a shield covers start operations in spite of the pending cancel.
+
+        The other branches are queued apart from the `waiting` ones, until `stop_holding_back_cancel`.
+        """
         self.shield = shield
         self._waiting_for_cancel = []
 
     def stop_holding_back_cancel(self) -> None:
-        """Treat all branches alike again. Those that the shield did not cover go to the front of the queue."""
+        """Remove the shield. The branches that it did not cover move to the front of the queue."""
         self.shield = None
         self.waiting = [*self._waiting_for_cancel, *(self.waiting or ())]
 
     def _awaits_cancel(self, branch: Branch) -> bool:
-        """Return whether the cancel is held back for the cleanup of other branches than this one."""
+        """Return whether the cancel is held back for a cleanup that this branch is not part of."""
         return self.shield is not None and not self.shield.covers(branch)
 
     @property
     def lets_finish(self) -> bool:
-        """Whether code may see the outcome of its step in spite of the holds, so that its run can end."""
+        """Whether the code may receive the outcome of its step in spite of the holds, so that the run can end."""
         return self.holds <= _ONLY_STOP_STARTS and not self.waiting
 
     def enqueue(self, branch: Branch | None = None) -> Wait:
-        """Return a wait that `admit` resolves."""
+        """Queue a blocked branch, and return the wait to suspend it on.
+
+        The queue depends on what blocks the branch. Without a `branch`, the wait always joins those that `admit`
+        resolves.
+        """
         if branch is not None and self._is_shut_out(branch):
-            return Wait()  # never admitted
+            return Wait()  # Nothing resolves this wait, because a halt never ends.
         if branch is not None and self._awaits_cancel(branch):
             self._waiting_for_cancel.append(Wait())
             return self._waiting_for_cancel[-1]
@@ -196,8 +241,9 @@ class StartBarrier:
         return self.waiting[-1]
 
     def admit(self) -> None:
-        """Resume the waiting branches, in order."""
+        """Resume the `waiting` branches in order. Each of them has to check the barrier again."""
         scheduler, waits, self.waiting = self.scheduler, self.waiting or (), None
+        # A replay may leave thousands of branches here. Resume them in batches, to keep the event loop responsive.
         if len(waits) > FEW and self._cursor.history.recorded:
             scheduler.pace(partial(scheduler.resolve, wait) for wait in waits)
         else:

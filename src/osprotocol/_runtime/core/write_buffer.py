@@ -1,4 +1,13 @@
-"""Queues an attempt's writes in order, and tracks which of them must be durable before an effect may start."""
+"""Queues an attempt's writes in order, and tracks which of them must be durable before an effect may start.
+
+Workflow code does not wait for its writes. They go to the store's `Writer`, which commits them in batches; each batch
+is one *round*. Only an effect waits, in `Attempt.pass_boundary`, for the writes that the code has *seen*, which means
+that it may have acted on them.
+
+To track that, each *critical* write gets the next *commit number*, and an effect may start once `WriteBuffer.durable`
+has reached `WriteBuffer.seen`. A write that is not critical keeps the number of the previous write, so nothing waits
+for it.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +34,15 @@ from osprotocol.errors import FencedError, StoreError
 
 @dataclass(slots=True, eq=False, repr=False)
 class Write(Operation):
-    """A queued write of an attempt. It is performed only if all earlier ones have succeeded.
+    """A queued write of an attempt. It is rejected if the store has failed on an earlier write.
 
     Attributes:
-        command: or any other work to do in the transaction; None for journal records alone.
-        entries: the records that directly precede the command. Without one, more can be added until the commit begins.
-        number: of the commit that an effect may have to wait for.
+        command: a command for the run, or a function to call in the transaction; None to write only `entries`.
+        done: called after the write was committed or rejected. If it is given, it has to handle `error`.
+        entries: the journal records that directly precede the command. Without a command, more can be added until the
+            commit begins.
+        retrying: the value of `WriteBuffer.retrying` to store with the records.
+        number: the commit number, for which an effect may have to wait.
     """
 
     buffer: WriteBuffer
@@ -62,25 +74,31 @@ class WriteBuffer:
     """Buffers the commands and journal records of one attempt until they are committed.
 
     Attributes:
-        seen: the number of the newest commit that the code depends on. No effect starts before it is durable.
-        durable: the number of the newest commit that has finished.
-        is_broken: a commit failed, so every later write is rejected.
-        retrying: the last failure among the steps that are retrying, if any is. Records carry it to the run.
-        deferred: writes that wait until the code is known to fit the journal. Only the last of each key counts.
+        seen: the newest commit number that the code depends on. No effect starts before that write is durable.
+        durable: the commit number of the newest write that has finished.
+        is_broken: the store has failed on a write, so every later write is rejected.
+        retrying: the last failure among the steps that are retrying; empty if no step is. Records carry it to the run's
+            state.
+        deferred: by key, the writes that wait until the code is known to match the journal.
     """
 
     retrying: tuple[c.FailedTry, ...] = ()
     _failure_by_position: dict[str | None, c.FailedTry] | None = None
+    """The last failure of each step that is retrying, oldest first."""
     _large: Large | None = None
+    """The placeholder of a task's last large value, kept so that the same bytes are not hashed twice."""
     deferred: dict[object, Callable[[], None]] | None = None
 
     def __init__(self, scheduler: Scheduler, cursor: ReplayCursor) -> None:
         self.claim, self._scheduler, self._cursor = scheduler.claim, scheduler, cursor
         self._writer = self.claim.owner.writer
+        # The queued start record of each at-most-once step whose function has not been called yet.
         self._starting: dict[Branch, c.Entry] = {}
+        # `_sent` is the commit number of the newest queued write.
         self._sent = self.durable = self.seen = 0
-        # Each with the number of the commit that it waits for. Plain pairs, because every step adds one.
+        # Each wait, after the commit number that it waits for. Plain tuples are faster, and every step adds one.
         self._waits: deque[tuple[int, Wait]] | None = None
+        # The newest write, if it has only records, so that more may join it. `_round` and `_critical` describe it.
         self._recorded: Write | None = None
         self._format = self.claim.state.format
         self._round = -1
@@ -88,129 +106,162 @@ class WriteBuffer:
         self.is_broken = False
 
     def mark_seen(self, number: int) -> None:
-        """Note that the code depends on a commit."""
+        """Note that the code depends on the write with this commit number, so that later effects wait for it."""
         self.seen = max(self.seen, number)
 
     def when_synced(self) -> Wait:
-        """Return a wait that is resolved once everything that the code has seen by now is durable."""
+        """Return a wait that is resolved once every write that the code has seen so far is durable."""
         if self._waits is None:
             self._waits = deque()
         self._waits.append((self.seen, wait := Wait()))
         return wait
 
     def storable(self, data: bytes) -> str:
-        """Return a value as the next write stores it. A large one is committed off the event loop."""
+        """Return the text to store for a JSON value: the JSON itself, or a placeholder if the value is large.
+
+        Call this directly before the write, because a large value makes the current round commit off the event loop.
+        """
         if len(data) <= LARGE_BYTES:
             return data.decode()
         self._writer.expect_large()
         if not self.claim.workflow._is_task:
             return placeholder_for(data)
-        if self._large is None or self._large.data is not data:  # its step and its run have the same result
+        # A task's step and its run store the same result, so they share a placeholder.
+        if self._large is None or self._large.data is not data:
             self._large = placeholder_for(data)
         return self._large
 
     def require_format(self, format: int) -> None:
-        """Keep workers that do not know a format from the run. Call it before writing what they would misread.
+        """Raise the run's format, so that workers that do not know the format leave the run alone.
 
-        Survives a crash: it precedes the attempt's later writes, and is durable before the next effect begins.
+        Call this before writing anything that those workers would misread.
+
+        Survives a crash: the command precedes the attempt's later writes, and is durable before the next effect begins.
         """
         if format > self._format and not self.claim.is_over:
             self._format = format
             self.send(c.RequireFormat(self.claim.epoch, format))
 
     def require_format_of(self, data: str | bytes) -> None:
-        """As `require_format`, before writing a value."""
+        """Require the format that a value's type metadata needs. Call this before writing the value."""
         if has_metadata(data):
             self.require_format(format_of(data))
 
     def set_retrying(self, position: str | None, failed: c.FailedTry | None) -> None:
         """Note that the step at a position is retrying after a failure, or with None that it no longer is."""
         failures = self._failure_by_position = self._failure_by_position or {}
+        # Remove the entry first, so that the newest failure is the last in the dictionary.
         failures.pop(position, None)
         if failed is not None:
             failures[position] = failed
         self.retrying = (next(reversed(failures.values())),) if failures else ()
 
     def defer(self, key: object, write: Callable[[], None]) -> None:
-        """Keep a write until the replay is over. It precedes all later writes."""
+        """Postpone a write until the replay has caught up. A later write with the same `key` replaces it.
+
+        Deferred writes precede all writes that are queued after the replay.
+        """
         self.deferred = self.deferred or {}
         self.deferred[key] = write
 
     def write_deferred(self) -> None:
-        """Make the deferred writes, if the replay is over."""
+        """Make the deferred writes, if the replay has caught up and the attempt is not over."""
         if self.deferred and self._cursor.is_caught_up and not self.claim.is_over:
+            # Clear the attribute first, because each of these writes calls this method again.
             writes, self.deferred = self.deferred, None
-            with suppress(Unwind):  # the journal is full, and the run has stopped
+            with suppress(Unwind):  # The journal is full, and the run has been stopped.
                 for write in writes.values():
                     write()
 
     def append(self, entry: c.Entry, critical: bool, is_seen: bool) -> int:
-        """Queue a record for `Journal.record`. Records of one writer round share a command."""
+        """Queue a journal record, and return its commit number. `Journal.record` explains the arguments.
+
+        Consecutive records of one round share a single write.
+        """
         if self.retrying and entry.type in COMPLETIONS:
             self.set_retrying(entry.position, None)
+        # Join the previous write if it is still queued. A critical record cannot join a write that is not critical,
+        # because that write has no commit number of its own.
         if self._recorded is not None and self._round == self._writer.round and self._critical >= critical:
             assert self._recorded.entries is not None
             self._recorded.entries.append(entry)
             self._recorded.retrying = self.retrying
             self.seen = max(self.seen, self._sent * is_seen)
             return self._sent
-        recorded = Write(self, None, entries=[entry], retrying=self.retrying)
-        self._put(recorded, critical=critical, is_seen=is_seen)
-        self._recorded, self._round, self._critical = recorded, self._writer.round, critical
+        write = Write(self, None, entries=[entry], retrying=self.retrying)
+        self._put(write, critical=critical, is_seen=is_seen)
+        self._recorded, self._round, self._critical = write, self._writer.round, critical
         return self._sent
 
     def set_starting(self, branch: Branch, started: c.Entry | None) -> None:
-        """Note the queued start record of a branch's at-most-once step, or with None that the step begins."""
+        """Note the queued start record of a branch's at-most-once step, or with None that the step is beginning."""
         if started is None:
             self._starting.pop(branch, None)
         else:
             self._starting[branch] = started
 
     def withdraw_starts(self, branches: Iterable[Branch]) -> None:
-        """Record that the steps which these branches were about to begin have not begun, so nobody is asked."""
+        """Record that the at-most-once steps which these branches were about to begin have not begun.
+
+        Otherwise the next pass would find a start record without an outcome, and ask a person what happened.
+        """
         for branch in branches:
             if (started := self._starting.pop(branch, None)) is not None:
                 self.send(c.Record(self.claim.epoch, (started._replace(type=POSTPONED),)))
 
     def send(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
-        """Send a command, after everything that was sent before."""
+        """Queue a command after all earlier writes.
+
+        `done` is called once the command was committed or rejected, and has to handle an error. Without it, an error
+        fences the attempt.
+        """
         self._put(Write(self, command, done))
 
     def end(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
-        """Send the last command. The records of this round are applied with it, as one change."""
+        """Queue the attempt's last command. Records that are still queued are applied with it, as one change."""
         if (parent := self.claim.state.parent) is not None and type(command) is c.Complete:
             result = command.result.data if type(command.result) is Large else command.result
-            if has_metadata(result) and (format := format_of(result)) > FIRST_FORMAT:  # the parent's worker reads it
-                self.transact(lambda one: one.state_if_any(parent) and one.apply(parent, c.RequireFormat(None, format)))
-        ending, recorded = Write(self, command, done), self._recorded
-        if recorded is not None and self._round == self._writer.round and self._critical:
-            ending.entries, ending.number = recorded.entries, recorded.number
-            self._writer.replace(recorded, ending)
+            # The parent's worker reads this result, so it has to know the format too.
+            if has_metadata(result) and (format := format_of(result)) > FIRST_FORMAT:
+                self.transact(
+                    lambda transaction: (
+                        transaction.state_if_any(parent) and transaction.apply(parent, c.RequireFormat(None, format))
+                    )
+                )
+        last_write, open_write = Write(self, command, done), self._recorded
+        if open_write is not None and self._round == self._writer.round and self._critical:
+            last_write.entries, last_write.number = open_write.entries, open_write.number
+            self._writer.replace(open_write, last_write)
             self._recorded = None
         else:
-            self._put(ending)
+            self._put(last_write)
 
     def transact(self, run: Callable[[Transaction], Any], done: Callable[[Operation], None] | None = None) -> None:
-        """Run a function in a transaction, in order with all other writes. It may get dry runs first."""
+        """Queue a function to be called in a transaction, in order with all other writes.
+
+        The store may call the function more than once: it may collect the function's reads in dry runs first
+        (`Transaction.is_dry`). `done` is as in `send`.
+        """
         self._put(Write(self, run, done))
 
     def transact_aside(
         self, run: Callable[[Transaction], Any], done: Callable[[Operation], None] | None = None
     ) -> None:
-        """As `transact`, for work that the code does not see, so that no other branch waits for its commit."""
+        """Queue a function like `transact`, for work that the code does not see, so that no effect waits for it."""
         self._put(Write(self, run, done), is_seen=False)
 
     def end_group(self) -> None:
-        """Let later records follow what others have queued by now, instead of joining earlier records."""
+        """Make the next record begin a new write, so that it follows whatever others have queued in the writer."""
         self._recorded = None
 
     def _put(self, operation: Write, *, critical: bool = True, is_seen: bool = True) -> None:
+        """Assign a write its commit number, and pass it to the writer after any deferred writes."""
         if self.deferred:
             self.write_deferred()
         self._sent = operation.number = self._sent + critical
         if is_seen:
             self.seen = self._sent
-        self._recorded = None  # later records must follow this operation
+        self._recorded = None  # Later records must follow this write, so they cannot join an earlier one.
         self._writer.put(operation, lazy=not critical)
 
     def on_finished(self, operation: Write) -> None:
@@ -219,6 +270,7 @@ class WriteBuffer:
         self.durable = operation.number
         if error is not None:
             self.is_broken = self.is_broken or isinstance(error, StoreError)
+        # A write can be committed, and still report in its result that the claim is lost.
         elif isinstance(getattr(operation.result, "error", None), FencedError):
             self.claim.lose(operation.result.error)
         if operation.done is not None:
@@ -233,7 +285,11 @@ class WriteBuffer:
             self._scheduler.resolve(wait)
 
     def record_late(self, entry: c.Entry) -> None:
-        """Note the outcome of a step that was no longer awaited. The journal shows it; the run does not use it."""
-        # A note, never a record: this attempt may still own the run, and a record would become the step's outcome.
+        """Add the outcome of a step that was no longer awaited to the journal, as a note that this run does not use.
+
+        The note bypasses the buffer, so it is written even if the attempt is over.
+        """
+        # This must be a note and not a record: the attempt may still own the run, and a record would become the step's
+        # outcome.
         key, note = self.claim.key, c.Note(LATE, told_late(entry, self.claim.epoch), None, entry.name)
         self._writer.put_quietly(lambda transaction: transaction.apply(key, note))
