@@ -1,10 +1,14 @@
-"""A run's journal as its code needs it.
+"""Reads a run's journal into the form that a replay or a retry needs.
 
-- `history.py`: what was recorded, with one `Recorded` for each operation. `reader.py` builds it from the events.
-- `cursor.py`: how far one pass through the code has got in it.
+- `history.py`: what was recorded. `reader.py` builds it from the events.
+- `records.py`: one `Recorded` for each operation, and the pool of records that a retry may reuse.
+- `marker_index.py`, `summaries.py`, `interruptions.py`: the parts of a history that are not records of operations.
+- `cursor.py`: how much of the history the current pass has replayed.
 - `retry_plan.py`: what a retry executes again, and what it may reuse.
-- `saga_blocks.py`: the sagas in a history. `saga_outline.py`: what they mean for that plan.
-- `undone_calls.py`: which calls of a saga that begins again need a person.
+- `finished_cleanups.py`: which cleanup steps a retry warns about.
+- `saga_blocks.py`: the sagas in a history. `saga_outline.py`: how they affect the plan of a retry.
+- `undone_calls.py`: which calls of a restarted saga need a person's confirmation.
+- `undone_checkpoints.py`: whether a step may continue from its checkpoint.
 
 Anyone may read these objects. Code outside this package changes them only through their methods.
 """

@@ -1,4 +1,10 @@
-"""`ReplayCursor`: how far one pass through a run's code has got in its history."""
+"""Tracks how much of a run's history the current pass has replayed.
+
+A pass has to do two things before it may start anything new. It has to receive each recorded outcome, in journal order,
+so that the code takes the same path as before. And it has to call each *open* operation again, one that has begun but
+has no outcome yet. Making a call at a record's position *claims* that record. A record that is never claimed shows that
+the code has changed; `_runtime/core/accounting.py` checks for that.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +16,17 @@ from osprotocol._runtime.replay.records import Recorded
 
 
 class ReplayCursor:
-    """A pass has to receive each recorded outcome in order, and to call each operation that has none yet.
+    """The progress of one pass through a `History`.
 
     Attributes:
-        delivered: how many outcomes the code has received.
-        unclaimed: by position, the operations without an outcome that it has yet to call.
-        awaits_hosts: the next outcome may have to wait for the end of hosted code; see `core/host_ends.py`.
-        declined: the patches that were false for want of a record, each with its first position.
-        continuing: the positions at which it has fixed the input of the next chapter.
+        delivered: how many outcomes the code has received, which is also the index of the next one in `History.order`.
+        unclaimed: the open operations that the code has yet to call, by position.
+        awaits_hosts: whether the next outcome may have to wait until the code of a `ctx.host` has ended; see
+            `_runtime/core/host_ends.py`.
+        declined: the patches for which `ctx.patched` returned False because the journal does not have them. Each name
+            maps to the first position at which that happened.
+        continuing: the positions at which the code has called `ctx.continue_with`, which fixes the input of the next
+            chapter.
     """
 
     __slots__ = ("awaits_hosts", "continuing", "declined", "delivered", "history", "unclaimed")
@@ -32,79 +41,89 @@ class ReplayCursor:
 
     @property
     def is_over(self) -> bool:
-        """Whether every outcome was delivered."""
+        """Whether the code has received every recorded outcome. Open operations may still be unclaimed."""
         return self.delivered >= len(self.history.order)
 
     @property
     def is_caught_up(self) -> bool:
-        """Whether every open operation was called too, so that something new may start."""
+        """Whether every outcome was delivered and every open operation claimed, so that new work may start."""
         return self.delivered >= len(self.history.order) and not self.unclaimed
 
     @property
     def remaining(self) -> int:
-        """How many outcomes and calls are missing for that."""
+        """The number of undelivered outcomes and unclaimed operations."""
         return len(self.history.order) - self.delivered + len(self.unclaimed)
 
     @property
     def next_position(self) -> str | None:
-        """The position of the next outcome to deliver, or `CANCEL`; None after the last."""
+        """The position of the next outcome to deliver; `CANCEL` if a cancel is next; None if all are delivered."""
         order = self.history.order
         return order[self.delivered] if self.delivered < len(order) else None
 
     @property
     def expected(self) -> Recorded | None:
-        """The next record whose outcome the code has to receive, or that it has to claim."""
+        """The record of the next outcome to deliver or, after the last outcome, the first unclaimed record.
+
+        None means that the pass has caught up, or that a cancel is delivered next.
+        """
         position = self.next_position
         if position is not None:
             return self.history.recorded.get(position)
         if not self.unclaimed:
-            return None  # iterating an emptied dict would scan all its former slots
+            return None  # Iterating over an emptied dict would scan all its former slots.
         return next(iter(self.unclaimed.values()))
 
     @property
     def last_delivered(self) -> Recorded | None:
-        """The record whose outcome was replayed last."""
+        """The record whose outcome was delivered last; None before the first outcome, and right after a cancel."""
         if not self.delivered:
             return None
         return self.history.recorded.get(self.history.order[self.delivered - 1])
 
     @property
     def is_past_retry(self) -> bool:
-        """Whether the code has received an outcome that it neither inherited nor kept from an earlier attempt."""
+        """Whether the last delivered outcome was recorded by the current attempt.
+
+        An outcome that was kept from an earlier attempt, or inherited from another run, does not count.
+        """
         last = self.last_delivered
+        # Inherited records have no code version.
         return last is not None and last.code is not None and last.last.number > self.history.retry_event
 
     def is_left_behind(self, position: str) -> bool:
-        """Return whether another branch has called `ctx.continue_with`, so that what code changes here is lost."""
-        return any(is_beside(position, at) for at in self.continuing)
+        """Return whether a branch parallel to `position` has called `ctx.continue_with`.
+
+        The input of the next chapter is then fixed, so whatever the code changes at `position` is lost.
+        """
+        return any(is_beside(position, continued_position) for continued_position in self.continuing)
 
     def expect(self, unclaimed: dict[str, Recorded]) -> None:
-        """Begin a pass, which has to call these operations."""
+        """Begin a pass by setting the open operations that the code has to call, by position."""
         self.unclaimed = unclaimed
 
     def claim(self, position: str) -> None:
-        """Note that the code has made a call at a position."""
+        """Note that the code has made a call at `position`. This does nothing if no open operation is there."""
         self.unclaimed.pop(position, None)
 
     def advance(self) -> None:
-        """Note that the next outcome is delivered."""
+        """Count the next outcome as delivered."""
         self.delivered += 1
 
     def pass_over(self, position: str) -> None:
-        """Stop expecting the record at a position, which is the `expected` one."""
+        """Skip the `expected` record, which is at `position`, as if the code had received or claimed it."""
         if position == self.next_position:
             self.advance()
         else:
             self.claim(position)
 
     def set_awaits_hosts(self, awaits_hosts: bool) -> None:
-        """Note whether such code is running."""
+        """Set whether hosted code is running whose end the next outcome may have to wait for."""
         self.awaits_hosts = awaits_hosts
 
     def decline(self, patch: str, position: str) -> None:
-        """Note that a patch is false for want of a record."""
+        """Note that `ctx.patched` has returned False because the journal does not have the patch."""
         self.declined.setdefault(patch, position)
 
     def set_continuing(self, positions: Iterable[str]) -> None:
-        """Note where this pass has fixed the input of the next chapter."""
+        """Replace the positions at which this pass has called `ctx.continue_with`."""
         self.continuing = tuple(positions)

@@ -1,6 +1,8 @@
-"""Finds the cleanup that a retry continues behind: it keeps `lock`, repeats `ship`, and reuses the result of `unlock`.
+"""Finds the cleanup steps that finished after a failure and that its retry does not execute again.
 
-Which calls have undone something, as `unlock` has and an alert has not, only their author knows. So the retry warns.
+Suppose that a workflow runs ``lock``, then ``ship``, which fails, and then ``unlock`` in a ``finally`` block. The retry
+keeps ``lock``, repeats ``ship`` and reuses the result of ``unlock``, so it ships without the lock. Only the author
+knows which calls undo something, as ``unlock`` does and an alert does not. So the retry continues, and logs a warning.
 """
 
 from __future__ import annotations
@@ -14,13 +16,15 @@ from osprotocol._runtime.replay.retry_plan import RetryPlan
 from osprotocol._runtime.stored.events import STOPPED_TURN
 
 _LISTED = 5
+"""The most calls that the warning names."""
 
 
 def finished_cleanups(history: History, plan: RetryPlan) -> list[Recorded]:
-    """Return the steps and child runs that finished in reaction to a failure, and whose results its retry keeps.
+    """Return the steps and child runs that succeeded in reaction to a failure, and whose results the retry keeps.
 
-    Code that has ended with a failure was handling it in all that it called afterward. In `ctx.host`, the journal does
-    not say which task that was; see `cleanups_in_host`.
+    If the code ended with a failure, everything that it called after that failure was part of handling it. The cleanup
+    of the branches that the failure stopped counts too. In a `ctx.host`, the journal does not say which task handled
+    the failure; see `cleanups_in_host`.
     """
     followers = set(behind(plan.offered, plan.forgotten))
     reactions = (position for position in plan.offered if position in followers or history.markers.is_cleanup(position))
@@ -28,19 +32,23 @@ def finished_cleanups(history: History, plan: RetryPlan) -> list[Recorded]:
 
 
 def cleanups_in_host(history: History, failed: Recorded) -> list[Recorded]:
-    """Return the reusable calls that hosted code began after a failure. Ask only if a handler surrounds that call."""
+    """Return the successful reusable calls that began in the same `ctx.host` after the step `failed` had failed.
+
+    They may belong to any task, so call this only if an exception handler surrounds the failed call.
+    """
     host = host_of(failed.position)
     in_host = (record for record in history.reusable.by_id.values() if host_of(record.position) == host)
     return _finished(record for record in in_host if record.started_at >= failed.last.at)
 
 
 def _finished(records: Iterable[Recorded]) -> list[Recorded]:
+    """Return the successful steps and child runs, except the steps that only store what a cancelled agent did."""
     calls = (record for record in records if record.is_call and not (record.name or "").startswith(STOPPED_TURN))
     return [call for call in calls if call.completed is not None and call.failure is None]
 
 
 def warning_about(cleanups: Sequence[Recorded]) -> str:
-    """Return what the log of the retry says."""
+    """Return the warning about finished cleanup calls for the log of the retry."""
     calls = list(dict.fromkeys(record.description for record in cleanups))
     listed = ", ".join(calls[:_LISTED]) + (f" and {len(calls) - _LISTED} more" if len(calls) > _LISTED else "")
     return (

@@ -1,4 +1,17 @@
-"""`History`: what a chapter of a run has recorded, by position and in order."""
+"""`History`: what one chapter of a run has recorded, indexed for replay.
+
+`reader.py` fills a history from the journal's events. A replay looks up each call of the code by its position in
+`History.recorded`, and delivers the outcomes in `History.order`.
+
+After a failure, the code may take another path, so a retry *sets aside* the failed operations and those that came after
+them: their records lose their positions, and are matched by call instead. A *forgotten* operation is executed again; if
+it is a step, its record moves to `History.undone`, so that the step keeps its idempotency key. An *offered* record
+moves to `History.reusable`, and its outcome goes to the call that repeats it. `retry_plan.py` decides which is which.
+
+Two more terms: a *late result* is one that a step returned after the run had stopped waiting for it, for example after
+a timeout. An at-most-once step is *in doubt* if it has started and its outcome is unknown, so that a person has to
+decide.
+"""
 
 from __future__ import annotations
 
@@ -35,49 +48,59 @@ from osprotocol._runtime.subjects import IdenticalCallIndex, index_identical_cal
 from osprotocol._values.json import decode, encode
 
 _OUTLAST_SAGAS = DiscardedSaga, OfferedSaga, UndoneCall
+"""The markers that are kept even inside a discarded saga, because they describe it to later attempts."""
 
 
 class History:
-    """A run's journal as its code will encounter it. The operations that the current pass records are not added.
+    """The contents of one chapter's journal. Operations that the current pass records are not added.
 
     The operations:
-        recorded: by position.
-        order: the positions of their outcomes, oldest first; `CANCEL` where a cancel was delivered.
-        interrupted: by position, the steps that were running and have no record.
-        crashes: those after which it is unknown which steps had begun.
-        carried: requests of the previous chapter whose answers no code has seen.
+        recorded: the record of each operation, by position.
+        order: the positions of the recorded outcomes, oldest first, with `CANCEL` where a cancel was delivered.
+        interrupted: the steps of which the journal says only that they were running, by position.
+        crashes: the crashes after which it is unknown which steps had begun.
+        carried: the requests of the previous chapter whose answers no code has seen.
 
     What earlier attempts have left:
-        retry_event: the number of the event that ended the previous attempt.
-        reusable: records that lost their position, and are reused if the code makes the same call.
-        undone: executed steps without an outcome that counts; the same call executes that step again.
-        displaced: by position, the first step that was called there, if another operation may be there now.
-        late: by position, outcomes that arrived when they were no longer awaited; a retry may reuse them.
-        finished_cleanups: for a new run, the calls that may have undone work that it keeps.
-        earlier_patches: the names of the patches that they took.
+        retry_event: the number of the event that ended the previous attempt; 0 if there was none.
+        reusable: the records that have lost their position, and are reused if the code makes the same call.
+        undone: the steps that were executed but have no outcome that counts. The same call executes such a step again,
+            with the same idempotency key. This is unrelated to the undos of a saga.
+        displaced: the first step that was called at a position that another operation may have now, by position. A
+            different step there must get a different idempotency key.
+        late: the late results, as records of completed steps, by position. A retry may reuse them.
+        finished_cleanups: for a new run, the calls that may have undone work that the run keeps.
+        earlier_patches: the names of the patches that earlier attempts took.
 
-    What the code has stored beside its operations:
-        patches: the positions and names at which `ctx.patched` returned True.
-        markers: our own facts.
-        identical_calls: what distinguishes equal operations of a `ctx.host`.
-        published: by name, the newest record of the run's state.
-        call_answers: by the number of its message, the event that answered a call.
+    What the code has stored besides its operations:
+        patches: an ordered set of the ``(position, name)`` pairs at which `ctx.patched` returned True.
+        markers: the facts that the runtime itself has stored at positions.
+        identical_calls: what distinguishes the identical calls in a `ctx.host`.
+        published: the newest record of each state that the run has published, by name.
+        call_answers: the event that answered each call to the run, by the number of the call's message.
 
     What has happened to the run:
-        input, chapter: the JSON with which the chapter began, and its number, from 1.
-        answered: by position, the event that decided the newest request there, or recorded the end of the child run.
+        input: the JSON with which the chapter began; None once `take_input` has returned it.
+        chapter: the number of the chapter, counted from 1.
+        answered: the event that closed the newest request at a position, or reported the end of the child run there, by
+            position. The code may not have received that outcome yet.
         discarded_results: the steps that returned after they had seen their stop signal.
         answered_holds: the ids of the answered attention requests that were about the whole run.
         held_children: the events which say that the cleanup of a child run needs attention.
-        abandoned_threads: by its id, the event of each thread that undos may have to wait for.
-        queued_steps: the positions of the steps that have waited for a limit.
-        mismatched_codes: the code versions that mismatched at the run's current point.
-        interruption_event: the number of the newest event with which a cancel or the timeout reached this attempt.
-        was_idle: the code had seen all outcomes when the run was parked, and there is no new one.
-        has_old_claim: a release up to 0.2.0 has executed this chapter.
-        accepts, cancel, counts, shifts: see `summaries.py`.
+        abandoned_threads: the event of each abandoned thread that undos may have to wait for, by the thread's id.
+        queued_steps: the positions of the steps that have waited for a limit; None if there are none.
+        mismatched_codes: the code versions that did not match the journal at the run's current point.
+        interruption_event: the number of the newest event with which a cancel or the run's timeout reached this
+            attempt; 0 if neither has.
+        was_idle: whether the code had seen all outcomes when the run was last parked, and none has been added since.
+        has_old_claim: whether a release up to 0.2.0 has executed this chapter.
+        accepts: the differences between the code and the journal that people have accepted.
+        cancel: when the code received the cancel, if it has.
+        counts: the number of events of each type.
+        shifts: the pauses and skipped retry delays that have moved the run's timers.
     """
 
+    # These defaults are shared by all instances, so they are replaced and never changed in place.
     crashes: tuple[Crash, ...] = ()
     carried: tuple[Recorded, ...] = ()
     discarded_results: tuple[Recorded, ...] = ()
@@ -98,6 +121,7 @@ class History:
     cancel = DeliveredCancel()
     shifts = TimerShifts()
     _reached: dict[str, int] | None = None
+    """The cached result of `furthest` for `recorded`, which `has_passed` computes on its first call."""
 
     def __init__(self) -> None:
         self.recorded: dict[str, Recorded] = {}
@@ -115,16 +139,16 @@ class History:
         self.answered: dict[str, Event] = {}
         self.counts = EventCounts()
 
-    # ---------------------------------------------------------------- questions
+    # ------------------------------------------------------------------ queries
 
     @property
     def has_leftovers(self) -> bool:
-        """Whether a record has lost its position, and no call has taken it yet."""
+        """Whether `reusable` or `undone` has a record that no call has taken yet."""
         return bool(self.reusable.by_id or self.undone.by_id)
 
     @property
     def has_operations(self) -> bool:
-        """Whether it has a record, with or without a position."""
+        """Whether the history has any record of an operation, with or without a position."""
         return bool(self.recorded) or self.has_leftovers
 
     @property
@@ -133,19 +157,22 @@ class History:
         return any(block.is_open for block in self.saga_blocks().values())
 
     def saga_blocks(self) -> dict[str, Block]:
-        """Return the blocks of `ctx.saga` by position. If there are any, this reads all records."""
+        """Return the blocks of `ctx.saga` by position. If the run has any, each call scans all records."""
         return blocks_in(self.recorded) if self.counts[saga_records.STARTED] else {}
 
     def saga_branch_at(self, position: str) -> int:
-        """Return the number of the body of a block that has no record at its position."""
+        """Return the branch number for the body of a saga that begins at `position` and has no record there."""
         return self.markers.saga_branch_at(position)
 
     def has_spent_key(self, position: str) -> bool:
-        """Return whether another step, or an undo, may have had the idempotency key that derives from a position."""
+        """Return whether the idempotency key that derives from `position` may already have been used.
+
+        It may if a different step was called there, or if the position was in a saga that a retry has discarded.
+        """
         return position in self.displaced or self.markers.is_discarded(position)
 
     def with_operations(self, recorded: dict[str, Recorded], order: list[str]) -> History:
-        """Return a view that has other operations, and shares everything else."""
+        """Return a shallow copy of the history with another `recorded` and `order`. Everything else is shared."""
         view = copy(self)
         view.recorded = recorded
         view.order = order
@@ -153,20 +180,28 @@ class History:
         return view
 
     def has_passed(self, position: str) -> bool:
-        """Return whether an earlier pass got past the point just before a position."""
+        """Return whether an earlier pass has recorded an operation at `position`, or one that comes after it."""
         if self._reached is None:
             self._reached = furthest(self.recorded)
         return is_past(self._reached, position)
 
     def closed_as(self, request: Recorded) -> str | None:
-        """Return the outcome of a request that the code has not received, such as ``rejected``; None if it is open."""
+        """Return how a request was closed, such as ``rejected``, when the code has not received its outcome yet.
+
+        None means that the request is still open.
+        """
         closed = self.answered.get(request.position)
+        # An event that is older than the record has closed an earlier request at the same position.
         return None if closed is None or closed.number < request.last.number else decode(closed.value).get("outcome")
 
     # ---------------------------------------------------------------- new facts
 
     def note_answer(self, event: Event) -> str | None:
-        """Note that a request was decided or a child run has ended or is held, and return its position."""
+        """Add an event that closes a request, or says that a child run has ended or is held.
+
+        Return the position of the request or child run; None for a request about the whole run.
+        """
+        # The events about child runs have the position in their name.
         position = event.position if event.type == "request.closed" else event.name
         if event.type == "child.held":
             self.held_children += (event,)
@@ -177,7 +212,7 @@ class History:
         return position
 
     def note_thread(self, event: Event) -> None:
-        """Note that a step's thread was abandoned, or that it has ended."""
+        """Add a step's thread to `abandoned_threads`, or remove it if the event says that the thread has ended."""
         thread = decode(event.value)["thread"]
         threads = {**self.abandoned_threads, thread: event}
         if event.type == saga_records.THREAD_ENDED:
@@ -194,17 +229,18 @@ class History:
         self.shifts = self.shifts.after(event)
 
     def note_patch(self, position: str, name: str, value: str | None = None) -> None:
-        """Note a `patch.taken` event: a user's patch, or a marker."""
+        """Add a ``patch.taken`` event, which is either a user's patch or a marker."""
         if not is_marker(name):
             self.patches[position, name] = None
             return
         self.markers.add(position, name, value)
+        # A patch that stays false makes the run execute the same code from here on as the crashed worker did.
         if self.crashes and isinstance(parse_marker(name), OldCode):
             for crash in self.crashes:
                 crash.patched.add(position)
 
     def note_earlier_patches(self, names: Set[str]) -> None:
-        """Note that an earlier attempt took the new code of these patches, before it had them."""
+        """Note that an earlier attempt ran the new code of these patches, before `ctx.patched` was added to it."""
         self.earlier_patches |= names
 
     def note_published(self, name: str, record: str) -> None:
@@ -212,45 +248,57 @@ class History:
         self.published[name] = record
 
     def note_outcome(self, position: str | None) -> None:
-        """Forget the crashes that preceded an outcome."""
+        """Drop the crashes that the outcome at `position` makes irrelevant, which are those that preceded it.
+
+        A crash stays if the wait at `position` had ended before the crash. The crashed code may then have seen this
+        outcome, and begun further steps.
+        """
         self.crashes = tuple(crash for crash in self.crashes if position in crash.ended)
 
     def note_reuse(self, reused: Recorded) -> None:
-        """Forget the failure that a late result has replaced, so that no later call gets its idempotency key."""
+        """Drop the failed try of a step whose late result was `reused`, so that no later call gets its key."""
         if (failed := self.undone.identical_call_of(reused)) is not None:
             self.undone.remove(failed)
 
     def note_cleanups(self, cleanups: Iterable[Recorded]) -> None:
-        """Set `finished_cleanups`."""
+        """Set the `finished_cleanups` that the new run warns about."""
         self.finished_cleanups = tuple(cleanups)
 
     # -------------------------------------------------------- what is used once
 
     def take_input(self) -> str:
-        """Return the run's input, and keep no reference to it."""
+        """Return the JSON of the chapter's input, and drop the history's reference to it. Call this only once."""
         text, self.input = self.input, None
         return text or "null"
 
     def take_carried(self, is_same: Callable[[Recorded], bool]) -> Recorded | None:
-        """Remove and return the request of the previous chapter that matches a call, if there is one."""
-        found = next(filter(is_same, self.carried), None)
-        self.carried = tuple(request for request in self.carried if request is not found)
-        return found
+        """Remove and return the first request carried from the previous chapter that `is_same` accepts, or None."""
+        match = next(filter(is_same, self.carried), None)
+        self.carried = tuple(request for request in self.carried if request is not match)
+        return match
 
     def take_answer(self, position: str) -> Event | None:
-        """Remove and return the event that `answered` has for a position."""
+        """Remove and return the event that closed the request or ended the child run at `position`, or None."""
         return self.answered.pop(position, None)
 
     # ---------------------------------------------------------------- positions
 
     def admit_interrupted(self, is_unedited: Callable[[Recorded], bool]) -> None:
-        """Give interrupted steps their positions, unless a name proves too little or nothing depends on it."""
+        """Add interrupted steps to `recorded`, so that the calls at their positions are compared with them.
+
+        This keeps changed code from giving the idempotency key of an interrupted step to another step. A step is left
+        out if nothing depends on the comparison, or if too little was recorded for it.
+
+        Args:
+            is_unedited: returns whether the code that is about to run is the code that began a step.
+        """
         for position, step in self.interrupted.items():
             is_edited = not is_unedited(step)
+            # In a `ctx.host`, a position derives from a digest of the call, and not from the order of the calls.
             has_counted_position = not host_of(position)
             if step.digest:
                 is_admitted = is_edited or has_counted_position
-            else:  # a release up to 0.3.0 has recorded only its name
+            else:  # Releases up to 0.3.0 recorded only the step's name.
                 is_admitted = is_edited and has_counted_position
             if is_admitted:
                 self.recorded[position] = step
@@ -262,26 +310,34 @@ class History:
         self.crashes = ()
 
     def replace(self, position: str) -> None:
-        """Let another operation have a position. A step that was there keeps its idempotency key if it has moved."""
+        """Prepare for another operation to take `position`. The caller overwrites the record.
+
+        A step that was there is added to `undone`, so that it keeps its idempotency key if the code calls it elsewhere.
+        """
         self._displace(position)
-        known = self.recorded.get(position)
-        if known is not None and known.kind == "step":
-            self.undone.add(known)
+        record = self.recorded.get(position)
+        if record is not None and record.kind == "step":
+            self.undone.add(record)
 
     def _displace(self, position: str) -> None:
         """Remember the step at a position, so that an operation that replaces it gets another idempotency key."""
-        known = self.recorded.get(position)
-        if known is not None and known.kind == "step":
-            self.displaced.setdefault(position, known)
+        record = self.recorded.get(position)
+        if record is not None and record.kind == "step":
+            self.displaced.setdefault(position, record)
 
     def set_aside(self, forgotten: Sequence[str], offered: Sequence[str] | None) -> None:
-        """Remove operations from their positions, as a `RetryPlan` says.
+        """Remove operations from their positions, as a `RetryPlan` specifies.
 
-        Version 0.1 recorded no `offered` positions, and reused the answers among the `forgotten` ones.
+        Args:
+            forgotten: the positions of the operations that are executed again. For a saga, all its records are dropped.
+            offered: the positions of the operations whose outcomes may be reused. None means that version 0.1 recorded
+                the retry; it had no such list, and reused the answers among the `forgotten` operations.
         """
+        # The code may not get to the steps that were running after a forgotten operation again.
         if self.interrupted:
             for position in behind(self.interrupted, forgotten):
                 del self.interrupted[position]
+        # Sagas come first, so that the loops below do not move the records of a discarded saga to a pool.
         if blocks := self.saga_blocks():
             self._discard_sagas(blocks, blocks.keys() & forgotten)
             self._offer_sagas(blocks, set(offered or ()))
@@ -296,7 +352,14 @@ class History:
         self.order = [position for position in self.order if position == CANCEL or position in self.recorded]
 
     def _discard_sagas(self, blocks: dict[str, Block], discarded: Set[str]) -> None:
-        """Drop all that these blocks have recorded, so that no call gets a result or a key of work that was undone."""
+        """Drop all records of the `discarded` sagas, so that no call gets a result or key of rolled-back work.
+
+        Each of these sagas, and each saga inside them, gets a `DiscardedSaga` marker.
+
+        Args:
+            blocks: all sagas of the history, by position.
+            discarded: the positions of the sagas that the retry begins again.
+        """
         if not discarded:
             return
 
@@ -306,33 +369,41 @@ class History:
         self._drop_leftovers_undone_by(set().union(*undos_by_block(self.recorded, discarded).values()))
         for position, step in self.interrupted.items():
             if step.key is not None and is_inside(position):
-                self.undone.take(position, "step", step.name, step.digest)  # it had the key of that earlier call
+                # The interrupted step had taken the key of an earlier try, so that try must not pass it on again.
+                self.undone.take(position, "step", step.name, step.digest)
         for by_position in (self.recorded, self.interrupted, self.late, self.answered):
             for position in list(filter(is_inside, by_position)):
                 del by_position[position]
         for position in filter(is_inside, blocks):
             self.note_patch(position, DiscardedSaga(blocks[position].branch).name)
-        earlier = self.markers
+        # Rebuild the index without the markers in the discarded branches. `is_discarded` relies on the `DiscardedSaga`
+        # markers that were just added.
+        old_markers = self.markers
         self.markers = MarkerIndex()
-        for (position, name), value in earlier.stored.items():
-            is_of_block = is_inside(position) and earlier.is_discarded(position)
-            if not is_of_block or isinstance(parse_marker(name), _OUTLAST_SAGAS):
+        for (position, name), value in old_markers.stored.items():
+            is_in_discarded_branch = is_inside(position) and old_markers.is_discarded(position)
+            if not is_in_discarded_branch or isinstance(parse_marker(name), _OUTLAST_SAGAS):
                 self.markers.add(position, name, value)
 
     def _drop_leftovers_undone_by(self, undos: Set[str]) -> None:
-        """Drop the rest of each offered saga that began again, at any position, and has run one of its undos."""
-        bodies = tuple(
+        """Drop the reusable and undone records of each offered saga whose work one of the `undos` has undone.
+
+        An earlier retry may have offered a completed saga for reuse. If that saga began again, at any position, and
+        then rolled back, the records that it had not reused yet are void too. It is recognized by its undos, which are
+        given in the form of `undos_by_block`.
+        """
+        body_prefixes = tuple(
             saga_records.body_prefix(position, marker.branch)
             for position, marker in self.markers.of(OfferedSaga)
             if not undos.isdisjoint(decode(self.markers.value_of(position, marker)))
         )
         for pool in (self.reusable, self.undone):
             for record in pool:
-                if record.position.startswith(bodies):
+                if record.position.startswith(body_prefixes):
                     pool.remove(record)
 
     def _offer_sagas(self, blocks: dict[str, Block], offered: Set[str]) -> None:
-        """Note the completed sagas whose ends lose their positions."""
+        """Store an `OfferedSaga` marker, with the saga's undos, for each completed saga whose end is `offered`."""
         reopened = [
             position for position, block in blocks.items() if block.completed and block.completed.position in offered
         ]
@@ -340,32 +411,42 @@ class History:
             self.note_patch(position, OfferedSaga(blocks[position].branch).name, encode(sorted(undos)))
 
     def _forget(self, position: str, *, keeps_answer: bool) -> None:
+        """Remove the record at `position`, so that its operation is executed again.
+
+        A step moves to `undone`, and a child run that has started becomes reusable without its outcome. With
+        `keeps_answer`, an answered request stays reusable, as in version 0.1. Any other record is dropped.
+        """
         self.markers.discard(position, UnreadAnswer())
-        known = self.recorded.pop(position, None)
-        if known is None:
+        record = self.recorded.pop(position, None)
+        if record is None:
             return
-        if known.kind == "step":
-            self.undone.add(known)
-        elif known.kind == "child" and known.begun is not None:
-            known.completed = None  # another run may continue it
-            self.reusable.add(known)
-        elif keeps_answer and known.kind == "request" and known.completed is not None:
-            self.reusable.add(known)
+        if record.kind == "step":
+            self.undone.add(record)
+        elif record.kind == "child" and record.begun is not None:
+            record.completed = None  # The new child run may continue this one, but must not get its outcome.
+            self.reusable.add(record)
+        elif keeps_answer and record.kind == "request" and record.completed is not None:
+            self.reusable.add(record)
 
     def _offer(self, position: str) -> None:
-        known = self.recorded.pop(position, None)
-        if known is None:
+        """Move the record at `position` to `reusable`, so that the same call gets its outcome."""
+        record = self.recorded.pop(position, None)
+        if record is None:
             return
-        if known.kind == saga_records.SAGA:
-            return  # the code records it anew
-        if known.was_withdrawn_in_doubt:
-            known.completed = None  # so that a person is asked
-        self.reusable.add(known)
+        if record.kind == saga_records.SAGA:
+            return  # The code writes a saga's own records again.
+        if record.was_withdrawn_in_doubt:
+            record.completed = None  # Without an outcome the step is in doubt, so a person is asked.
+        self.reusable.add(record)
 
-    # ------------------------------------------------ for a new run to inherit
+    # ---------------------------------------- preparing what a new run inherits
 
     def put_in_doubt(self, steps: Iterable[Recorded]) -> None:
-        """Have a person decide about forgotten steps that were cut off, unless a late result tells how they ended."""
+        """Put forgotten at-most-once steps that were cut off in doubt, so that a person decides about them.
+
+        Each step moves from `undone` to `reusable`, unless a late result shows that it has completed. Call this after
+        `set_aside`, with the plan's `RetryPlan.cut_off`.
+        """
         for step in steps:
             late = self.reusable.identical_call_of(step)
             has_finished_late = late is not None and late.last.type == "step.completed"
@@ -375,48 +456,54 @@ class History:
                 self.reusable.add(step)
 
     def set_aside_unfinished(self) -> None:
-        """Let the operations without an outcome begin again, unless they finished late or a person must decide."""
-        frozen = self._freeze_rollbacks()
+        """Remove the operations without an outcome from their positions, so that the new run begins them again.
+
+        A late result becomes reusable in place of its step. Steps in doubt stay, because a person must decide about
+        them, and so do the records of rollbacks.
+        """
+        rollback_positions = self._freeze_rollbacks()
         for position, late in self.late.items():
-            known = self.recorded.get(position)
-            if known is None or known.completed is None:
+            record = self.recorded.get(position)
+            if record is None or record.completed is None:
                 self.recorded.pop(position, None)
                 self.reusable.add(late)
-        for position, known in list(self.recorded.items()):
-            if known.completed is not None or known.is_in_doubt or position in frozen:
+        for position, record in list(self.recorded.items()):
+            if record.completed is not None or record.is_in_doubt or position in rollback_positions:
                 continue
-            has_own_key = known.key is not None  # it keeps that: a try that timed out may have had its effect
-            if known.kind == "child" or has_own_key:
+            # A step must keep a key of its own, because a try that timed out may have had its effect.
+            has_own_key = record.key is not None
+            if record.kind == "child" or has_own_key:
                 self.set_aside([position], [])
             else:
                 del self.recorded[position]
 
     def drop_unfinished(self) -> None:
-        """Keep only the operations that have an outcome, as a fork does."""
-        frozen = self._freeze_rollbacks()
+        """Keep only the operations that have an outcome, and the records of rollbacks, as a fork does."""
+        rollback_positions = self._freeze_rollbacks()
         self.recorded = {
-            position: known
-            for position, known in self.recorded.items()
-            if known.completed is not None or position in frozen
+            position: record
+            for position, record in self.recorded.items()
+            if record.completed is not None or position in rollback_positions
         }
         self.forget_interruptions()
 
     def _freeze_rollbacks(self) -> set[str]:
-        """Drop the unfinished work of the sagas that have rolled back, and return the positions of their rollbacks.
+        """Drop the unfinished work of the sagas that have rolled back, and return the positions to keep as they are.
 
-        Those sagas only replay, and no later call may continue what they have undone.
+        The result has the positions of all records in rollbacks, or is empty if no saga has rolled back. Such a saga is
+        only replayed, and no later call may continue work that it has undone.
         """
         blocks = self.saga_blocks()
-        undone = rolled_back(blocks)
-        if not undone:
+        rolled_back_blocks = rolled_back(blocks)
+        if not rolled_back_blocks:
             return set()
-        frozen = {position for position in self.recorded if is_in_rollback(position, blocks)}
-        unfinished = [position for position, known in self.recorded.items() if known.completed is None]
+        rollback_positions = {position for position in self.recorded if is_in_rollback(position, blocks)}
+        unfinished = [position for position, record in self.recorded.items() if record.completed is None]
         for position in unfinished:
-            if block_of(position, undone) and position not in frozen:
+            if block_of(position, rolled_back_blocks) and position not in rollback_positions:
                 del self.recorded[position]
         for position in (*self.late, *self.interrupted):
-            if block_of(position, undone):
+            if block_of(position, rolled_back_blocks):
                 self.late.pop(position, None)
                 self.interrupted.pop(position, None)
-        return frozen
+        return rollback_positions

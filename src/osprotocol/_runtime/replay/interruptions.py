@@ -1,7 +1,9 @@
-"""What a journal tells of steps that began and have no record, so that changed code does not mix up their keys.
+"""What a journal says about steps that had begun but have no record of their own.
 
-The event of running steps describes their calls in its digest. A worker writes it for slow steps, and when it stops.
-Of a worker that was killed before that, only a `Crash` is known.
+Most steps are recorded only when they end, and their idempotency key derives from their position. If a worker stops
+during a step and the code then changes, a different step could get that position, and with it a key that was already
+used. To prevent that, a worker writes a ``steps.running`` event for slow steps and when it stops, which lists the
+running calls in its digest. If a worker is killed before that, the journal shows only that there was a `Crash`.
 """
 
 from __future__ import annotations
@@ -23,10 +25,19 @@ EXCUSED = (
     "a worker of an earlier release was lost, and the workflow's code or an installed package has changed since; "
     f"the run continues, but {_prices.ACCEPT_AFTER_CRASH}"
 )
+"""The warning that a run logs when it continues after a crash that `Crash.is_excused`."""
 
 
 class RunningCall(NamedTuple):
-    """The call of a running step; see `Recorded`."""
+    """One running step in a ``steps.running`` event. It is stored as a JSON list, so the order of fields is fixed.
+
+    Attributes:
+        position: the position of the step.
+        name: the name of the step.
+        digest: the stored digest of the call, with its details; None for releases up to 0.3.0.
+        key: the idempotency key; None if it derives from the position.
+        source_version: the version of the source code that made the call.
+    """
 
     position: str
     name: str | None
@@ -36,28 +47,41 @@ class RunningCall(NamedTuple):
 
 
 def digest_for(calls: Iterable[RunningCall]) -> str:
-    """Return the digest of an event of running steps."""
-    return encode([list(one) for one in calls])
+    """Return the text for the digest field of a ``steps.running`` event: the calls as a JSON list."""
+    return encode([list(call) for call in calls])
 
 
 def calls_in(event: Event, code: str | None) -> Iterator[Recorded]:
-    """Yield the calls in an event of running steps. Releases up to 0.3.0 recorded only their names."""
+    """Yield a record for each step in a ``steps.running`` event, which the code version `code` has written.
+
+    Releases up to 0.3.0 wrote no digest, so their records have only a position and a name.
+    """
     calls = map(RunningCall._make, decode(event.digest or "[]"))
-    named = (RunningCall(one["key"], one["name"], None, None, code) for one in decode(event.value)["steps"])
-    for one in calls if event.digest else named:
-        begun = event._replace(position=one.position, name=one.name, digest=None, value=None)
-        yield Recorded("step", one.name, one.digest, code, one.source_version, begun=begun, key=one.key)
+    # In the event's value, the field "key" has the position.
+    calls_by_name_only = (
+        RunningCall(step["key"], step["name"], None, None, code) for step in decode(event.value)["steps"]
+    )
+    for call in calls if event.digest else calls_by_name_only:
+        begun = event._replace(position=call.position, name=call.name, digest=None, value=None)
+        yield Recorded("step", call.name, call.digest, code, call.source_version, begun=begun, key=call.key)
 
 
 class Crash(NamedTuple):
-    """A claim that was lost while its code executed. It counts until the code gets an outcome that came later.
+    """A claim that was lost while its code executed, so that steps may have begun without leaving a record.
+
+    Other code must not continue at such a position unless a person or a patch allows it. The crash stops counting once
+    the code receives an outcome that came after it. The lists and the set are changed in place as later events are
+    read.
 
     Attributes:
-        source_versions: the code of that claim, and what a person has accepted in its place.
-        ended: the waits that had ended by then. A step does not wait for the record of that.
-        patched: the positions from which a patch has kept the run on its old code since.
-        lenient_source_versions: those of `source_versions` that outlast an upgrade of packages, although their digest covers these:
-            a claim up to 0.3.0, which never asked, and what a person has accepted for a worker of 0.4.0.
+        source_versions: the source version of the lost claim, followed by those that a person has accepted in its
+            place.
+        ended: the positions of the waits (sleeps, requests and child runs) that had ended by the time of the crash. The
+            code may have continued from them, because a step does not wait until such an end is recorded.
+        patched: the positions from which a patch has kept the run on its old code since the crash.
+        lenient_source_versions: the `source_versions` that stay valid after an upgrade of packages, although their
+            digest covers those packages. These are the version of a claim by a release up to 0.3.0, which never asked
+            after a crash, and a version that a person has accepted for a worker of 0.4.0.
     """
 
     source_versions: list[str | None]
@@ -66,12 +90,18 @@ class Crash(NamedTuple):
     lenient_source_versions: list[str]
 
     def is_excused(self, workflow: Workflow[..., Any]) -> bool:
-        """Return whether an upgrade of packages may be all that separates a workflow from a lenient edition."""
+        """Return whether an upgrade of packages may be the only difference between `workflow` and the crashed code.
+
+        Releases up to 0.4.0 included the packages installed under the workflow's folder in its source version. So if
+        the workflow imports such packages, and declares the same version as one of the `lenient_source_versions` (or
+        neither declares one), another digest does not prove an edit. The run then continues with the warning `EXCUSED`.
+        If there was an edit after all, the interrupted step may run again with another idempotency key.
+        """
         has_packages_in_folder = bool(workflow._source_version_by_former)
         return has_packages_in_folder and (workflow.version or None) in map(version_in, self.lenient_source_versions)
 
     def is_patched(self, position: str) -> bool:
-        """Return whether a patch has kept the code at a position as it was."""
+        """Return whether a patch at `position`, around it or before it has kept the run on its old code."""
         return not self.patched.isdisjoint((position, *groups_around(position))) or bool(
             behind([position], self.patched)
         )
@@ -80,17 +110,34 @@ class Crash(NamedTuple):
 def crash_at(
     event: Event, source_version: str | None, recorded: Mapping[str, Recorded], answered: Mapping[str, Event]
 ) -> Crash:
-    """Return the crash that an event reports."""
-    waits = {at: one for at, one in recorded.items() if one.completed is None and one.kind != "step"}
-    slept = {at for at, one in waits.items() if one.kind == "sleep" and decode(one.last.value)["until"] <= event.at}
-    return Crash([source_version], frozenset(slept | (waits.keys() & answered.keys())), set(), [])
+    """Return the crash that an event reports.
+
+    Args:
+        event: the event that says that the claim was lost.
+        source_version: the source version of that claim.
+        recorded: the operations that were recorded before the event, by position.
+        answered: the events that had closed requests or ended child runs by then, by position.
+    """
+    waits = {
+        position: record for position, record in recorded.items() if record.completed is None and record.kind != "step"
+    }
+    elapsed_sleeps = {
+        position
+        for position, record in waits.items()
+        if record.kind == "sleep" and decode(record.last.value)["until"] <= event.at
+    }
+    return Crash([source_version], frozenset(elapsed_sleeps | (waits.keys() & answered.keys())), set(), [])
 
 
 def entries_for(interrupted: Iterable[Recorded], crashes: Iterable[Crash]) -> Iterator[c.Entry]:
-    """Yield the events that pass both on to a retry. They show no step, and that of a crash has its edition as name."""
+    """Yield the ``steps.running`` entries with which a retry inherits interrupted steps and crashes.
+
+    Their values list no steps, so that none is shown as running. The interrupted steps are in the digest of one entry,
+    and each crash has an entry whose name is its newest source version.
+    """
     empty = c.Entry(STEPS_RUNNING, value='{"steps":[]}')
     if calls := [
-        RunningCall(one.position, one.name, one.stored_digest, one.key, one.source_version) for one in interrupted
+        RunningCall(step.position, step.name, step.stored_digest, step.key, step.source_version) for step in interrupted
     ]:
         yield empty._replace(digest=digest_for(calls))
-    yield from (empty._replace(name=one.source_versions[-1]) for one in crashes)
+    yield from (empty._replace(name=crash.source_versions[-1]) for crash in crashes)

@@ -1,4 +1,11 @@
-"""`MarkerIndex`: the markers in a run's history, and what those of cleanups and sagas say about other positions."""
+"""`MarkerIndex`: the markers in a run's history, and what they imply for other positions.
+
+A *marker* is a fact that the runtime stores in the journal at a position; `_runtime/stored/markers.py` defines them.
+Most are simply looked up. Two groups also affect other positions, and get indexes of their own. A `Cleanup` marker says
+where a stopped branch was cancelled, so the operations after it are that branch's *cleanup*. The saga markers say which
+sagas a retry has *discarded* (the saga begins again under a new branch number, and so with new idempotency keys) or
+*offered* (the saga had completed, and its results may be reused).
+"""
 
 from __future__ import annotations
 
@@ -11,14 +18,17 @@ from osprotocol._runtime.stored.markers import Cleanup, DiscardedSaga, Marker, O
 
 M = TypeVar("M", bound=Marker)
 _BRANCHES_PER_SAGA = 2
+"""A saga uses one branch number for its body, and the next for its rollback."""
 
 
 class MarkerIndex:
     """The markers of a run.
 
     Attributes:
-        stored: their values by position and name, so that a retry also copies those that this release does not know.
-        discarded: by the position of a saga, the branches of its bodies that retries have discarded.
+        stored: the JSON value of each marker, or None, by position and name. The names stay unparsed, so that a retry
+            also copies the markers that this release does not know.
+        discarded: the branch numbers of the bodies that retries have discarded, as an ordered set, by the saga's
+            position.
     """
 
     __slots__ = ("_around_cleanups", "_cancelled_at_by_branch", "_next_saga_branch", "_offered", "discarded", "stored")
@@ -27,12 +37,16 @@ class MarkerIndex:
         self.stored: dict[tuple[str, str], str | None] = {}
         self.discarded: dict[str, dict[int, None]] = {}
         self._next_saga_branch: int = saga_records.FIRST_BRANCH
+        """The lowest branch number for a body that is above those of all discarded sagas, at any position."""
         self._offered: dict[str, int] = {}
+        """The branch number of the newest offered body, by the saga's position."""
         self._cancelled_at_by_branch: dict[str, int] = {}
+        """The number of the first operation at which each stopped branch was cancelled, by the branch's prefix."""
         self._around_cleanups: dict[str, None] = {}
+        """The positions of the `Cleanup` markers and of all groups around them, as a set."""
 
     def add(self, position: str, name: str, value: str | None) -> None:
-        """Add a marker as the journal has it, or replace its value."""
+        """Add a marker by its stored name, or replace its value."""
         self.stored[position, name] = value
         if name == Cleanup.name:
             branch, _, number = position.rpartition(".")
@@ -46,28 +60,28 @@ class MarkerIndex:
             self._offered[position] = max(marker.branch, self._offered.get(position, 0))
 
     def discard(self, position: str, marker: Marker) -> None:
-        """Remove a marker, if it is there."""
+        """Remove a marker from `stored`, if it is there. The indexes of cleanups and sagas are not updated."""
         self.stored.pop((position, marker.name), None)
 
     def has(self, position: str, marker: Marker) -> bool:
-        """Return whether a position has a marker."""
+        """Return whether `marker` is stored at `position`."""
         return (position, marker.name) in self.stored
 
     def value_of(self, position: str, marker: Marker) -> str | None:
-        """Return the JSON of a marker's value; None if it has none, or is not there."""
+        """Return the JSON of a marker's value; None if the marker has no value or is not stored at `position`."""
         return self.stored.get((position, marker.name))
 
     def of(self, kind: type[M]) -> Iterator[tuple[str, M]]:
-        """Yield the markers of a class with their positions, oldest first. This reads all markers."""
+        """Yield the position and marker of each marker of one class, oldest first. This scans all markers."""
         for position, name in self.stored:
             if isinstance(marker := parse_marker(name), kind):
                 yield position, marker
 
     def saga_branch_at(self, position: str) -> int:
-        """Return the branch for a new body at a position.
+        """Return the branch number for the body of a saga that begins at `position`.
 
-        That of an offered saga keeps its requests and random values. Any other is above all discarded ones, so that
-        its keys are new even if an edit has moved the saga.
+        An offered saga keeps its number, and with it its requests and random values. Any other saga gets a number above
+        those of all discarded sagas, so that its idempotency keys are new even if an edit has moved it.
         """
         offered = self._offered.get(position)
         if offered is None or offered in self.discarded.get(position, ()):
@@ -75,7 +89,7 @@ class MarkerIndex:
         return offered
 
     def is_discarded(self, position: str) -> bool:
-        """Return whether a position was inside a saga that a retry has discarded."""
+        """Return whether `position` is in the body or rollback of a saga that a retry has discarded."""
         if not self.discarded:
             return False
         return any(
@@ -85,25 +99,33 @@ class MarkerIndex:
         )
 
     def earlier_positions(self, position: str) -> list[str]:
-        """Return the positions that an operation had in the discarded bodies of the sagas around it."""
+        """Return the positions that correspond to `position` in the discarded bodies of the sagas around it.
+
+        For example, if a retry has discarded branch 1 of the saga at ``2``, the result for ``2.3.5`` is ``["2.1.5"]``.
+        """
         if not self.discarded:
             return []
         first, *numbers = parts(position)
-        found = [str(first)]
-        for own, number in zip(numbers[::2], numbers[1::2], strict=True):
-            found = [
+        candidates = [str(first)]
+        # Extend the candidates by one level at a time, with each discarded branch of that level and the current one.
+        for current_branch, number in zip(numbers[::2], numbers[1::2], strict=True):
+            candidates = [
                 f"{group}.{branch}.{number}"
-                for group in found
-                for branch in dict.fromkeys((*self.discarded.get(group, ()), own))
+                for group in candidates
+                for branch in dict.fromkeys((*self.discarded.get(group, ()), current_branch))
             ]
-        return [earlier for earlier in found if earlier != position]
+        return [earlier for earlier in candidates if earlier != position]
 
     def has_cleanup_in(self, position: str) -> bool:
-        """Return whether a stopped branch got its cancel at a position, or inside the group there."""
+        """Return whether a stopped branch was cancelled at `position`, or inside the group at `position`."""
         return position in self._around_cleanups
 
     def is_cleanup(self, position: str) -> bool:
-        """Return whether a position follows the one at which a stopped branch got its cancel, or is inside that."""
+        """Return whether `position` belongs to the cleanup of a stopped branch.
+
+        It does if it comes after the position at which the branch was cancelled, or is inside the group at that
+        position.
+        """
         if not self._cancelled_at_by_branch:
             return False
         for level in (position, *groups_around(position)):

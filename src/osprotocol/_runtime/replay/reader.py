@@ -1,4 +1,14 @@
-"""Builds a `History` from a run's events. `_READERS` says what each type of event adds."""
+"""Builds a `History` from the events of a run's journal.
+
+`_READERS` maps each type of event to the method that adds it to the history; events of other types are only counted.
+The reader also repeats the bookkeeping of earlier passes. A retry moves records from their positions to the pools
+`History.reusable` and `History.undone`, and when a later event shows that a call has used such a record, the reader
+removes it from its pool, so that no second call gets it.
+
+An *inherited* event is a copy that a retry or fork got from its source run. An *interrupted* step is one of which the
+journal says only that it was running. A *late result* is one that a step returned after the run had stopped waiting for
+it.
+"""
 
 from __future__ import annotations
 
@@ -41,15 +51,16 @@ from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.events import STEPS_RUNNING
 
 _MAY_REUSE = COMPLETIONS | {"child.started"}
-"""The events that may take a reusable record. A child run that starts may continue an earlier one."""
+"""The events that may use up a reusable record. A child run that starts may continue an earlier one."""
 _UNORDERED = SAGA_FACTS | {"value.recorded"}
-"""Code gets these at once, and not in their turn."""
+"""The outcomes that the code gets at once, instead of in journal order. They are left out of `History.order`."""
 _WITH_KEY = frozenset(("step.started", "step.retrying", "step.failed"))
+"""The events whose value may have the step's idempotency key."""
 _NO_CODES: frozenset[str] = frozenset()
 
 
 def read_journal(events: Sequence[Event]) -> History:
-    """Return the history in the events of a chapter.
+    """Return the history that the events of one chapter describe.
 
     Raises:
         CorruptDatabaseError: a record has an invalid position, or a retry does not say what it forgets.
@@ -60,33 +71,35 @@ def read_journal(events: Sequence[Event]) -> History:
 
 
 class JournalReader:
-    """Reads a journal in order, and knows who wrote the events that it has reached.
+    """Adds events to a history in journal order, and tracks which claim wrote the events that it is reading.
 
     Args:
-        history: to which it adds them.
-        source_version_by_former: today's edition of the reader's code, by the one that releases up to 0.4.0 recorded for it.
+        history: the history to fill.
+        source_version_by_former: maps the source version that releases up to 0.4.0 recorded for the reading worker's
+            code to the source version that this release computes for it. It may be empty.
     """
 
     def __init__(self, history: History, source_version_by_former: Mapping[str | None, str]) -> None:
         self._history = history
         self._source_version_by_former = source_version_by_former
-        # Of the newest claim; see `Recorded`.
+        # These four describe the newest claim. Each record gets a copy; see the attributes of `Recorded`.
         self._code: str | None = None
         self._source_version: str | None = None
         self._format = FIRST_FORMAT
         self._attempt = 0
-        # The records were copied from another run, so none of them executed a step again.
+        # True from a "run.offered" event until the next claim. The records in between were copied from another run, so
+        # none of them means that a step was executed again.
         self._is_inherited = False
 
     def read(self, events: Sequence[Event]) -> None:
-        """Add the next events. It raises as `read_journal` does."""
+        """Add the next events to the history. This may be called repeatedly, and raises as `read_journal` does."""
         self._history.counts.add(events)
         for event in events:
             if (read_event := _READERS.get(event.type)) is not None:
                 read_event(self, event)
 
     def _respelled(self, source_version: str | None) -> str | None:
-        """Return a recorded code or edition as it is computed today, if it is that of the reader's code."""
+        """Return a recorded code or source version in its current form, if it denotes the reading worker's code."""
         return self._source_version_by_former.get(source_version, source_version)
 
     # ------------------------------------------------------ claims and attempts
@@ -95,15 +108,19 @@ class JournalReader:
         self._history.input = event.value
 
     def _continued(self, event: Event) -> None:
+        """Begin a later chapter. The event's name is the chapter's number."""
         self._history.input = event.value
         self._history.chapter = int(event.name or 0)
 
     def _claimed(self, event: Event) -> None:
+        """Note the code, format and attempt of the worker that writes the following events."""
         claim = decode(event.value)
+        # The copied events end here. The patches among them were taken by an earlier attempt.
         if self._is_inherited:
             self._end_attempt()
             self._is_inherited = False
         self._code = claim.get("code")
+        # "edition" is the stored name of the source version.
         self._source_version = claim.get("edition", self._code)
         if self._source_version in self._source_version_by_former:
             self._code = self._respelled(self._code)
@@ -114,18 +131,20 @@ class JournalReader:
             self._history.has_old_claim = True
 
     def _parked(self, event: Event) -> None:
+        """Note whether the parked code had seen all outcomes, and add a crash if the claim was lost."""
         fields = decode_or(event.value, dict, {})
         self._history.was_idle = "undelivered" not in fields
         if "lost" in fields:
             self._note_crash(event)
 
     def _recovered(self, event: Event) -> None:
+        """Add a crash for a run that was taken from a dead worker, unless the run's count of deaths is zero."""
         if decode_or(event.value, dict, {}).get("deaths"):
             self._note_crash(event)
 
     def _note_crash(self, event: Event) -> None:
         if not self._source_version:
-            return  # its code is unknown, so no change of it can be seen
+            return  # The crashed code is unknown, so a change of code cannot be detected.
         history = self._history
         crash = crash_at(event, self._source_version, history.recorded, history.answered)
         if self._format < SAFE_RECOVERY:
@@ -133,10 +152,11 @@ class JournalReader:
         history.crashes += (crash,)
 
     def _set_aside(self, event: Event) -> None:
+        """Apply the event of a retry or fork, which takes records from their positions and begins a new attempt."""
         history = self._history
         forgotten, offered = set_aside_by(event)
         code_of_source = self._respelled(decode(event.value).get("code"))
-        if code_of_source is not None:  # they were inherited from another run
+        if code_of_source is not None:  # The records were inherited, and this code wrote them in the source run.
             for record in filter(None, map(history.recorded.get, (*forgotten, *(offered or ())))):
                 record.code = record.source_version = code_of_source
         history.set_aside(forgotten, offered)
@@ -147,9 +167,11 @@ class JournalReader:
         self._is_inherited = event.type == "run.offered"
 
     def _end_attempt(self) -> None:
+        """Count all patches so far as taken by earlier attempts."""
         self._history.earlier_patches = {name for _, name in self._history.patches}
 
     def _interrupted(self, event: Event) -> None:
+        """Note that a cancel or the run's timeout has reached the attempt."""
         self._history.interruption_event = event.number
 
     def _cancel_delivered(self, event: Event) -> None:
@@ -162,8 +184,9 @@ class JournalReader:
     # --------------------------------------------------------------- operations
 
     def _begun(self, event: Event) -> None:
+        """Add an event that starts an operation, or another try of a step."""
         if event.position is None:
-            return  # a request about the whole run
+            return  # A request about the whole run is not an operation of the code.
         if event.type == "request.reused":
             self._drop_carried(decode(event.value)["requestId"])
         operation = self._operation_of(event, event.position)
@@ -172,6 +195,7 @@ class JournalReader:
             operation.retries += 1
 
     def _completed(self, event: Event) -> None:
+        """Add the outcome of an operation, and append it to the order of delivery."""
         history = self._history
         history.was_idle = False
         if event.position is None:
@@ -183,33 +207,41 @@ class JournalReader:
                 history.note_outcome(event.position)
 
     def _operation_of(self, event: Event, position: str) -> Recorded:
-        """Return the operation that a record belongs to, and add it if this is its first."""
+        """Return the record of the operation that an event belongs to, and create it if the event is its first.
+
+        Any record of an earlier attempt that the event has used up is removed from its pool. The caller stores the
+        event itself in the record.
+        """
         history = self._history
-        called = Recorded(event.type.partition(".")[0], event.name, event.digest, self._code, self._source_version)
-        if called.details.identical_calls:
-            index_identical_calls(called.details.identical_calls, history.identical_calls)
+        from_event = Recorded(event.type.partition(".")[0], event.name, event.digest, self._code, self._source_version)
+        if from_event.details.identical_calls:
+            index_identical_calls(from_event.details.identical_calls, history.identical_calls)
         if position in history.interrupted:
             self._end_interruption(position, event.name)
+        # A new record shows that the run is no longer stopped at a mismatch.
         if history.mismatched_codes or history.accepts.unused:
             self._end_mismatch()
-        known = history.recorded.get(position)
-        reused = self._take_reused(event, called, known) if history.reusable.by_id else None
-        if known is None or known.gives_way_to(called):
-            self._add_operation(event, called, reused)
-            known = called
+        record = history.recorded.get(position)
+        reused = self._take_reused(event, from_event, record) if history.reusable.by_id else None
+        if record is None or record.gives_way_to(from_event):
+            self._add_operation(event, from_event, reused)
+            record = from_event
         else:
-            known.take_details_of(called)
-        known.attempt = self._attempt
+            record.take_details_of(from_event)
+        record.attempt = self._attempt
         if reused is not None:
-            known.note_reuse_of(reused)
+            record.note_reuse_of(reused)
             history.note_reuse(reused)
-        known.format = self._format
+        record.format = self._format
         if event.type in _WITH_KEY:
-            _read_key(event, known)
-        return known
+            _read_key(event, record)
+        return record
 
     def _add_operation(self, event: Event, added: Recorded, reused: Recorded | None) -> None:
-        """Give an event's position to its operation."""
+        """Put a new record at the event's position, in place of any tentative operation there.
+
+        `reused` is the record of an earlier attempt whose outcome the operation has taken, if there is one.
+        """
         history = self._history
         position = event.position or ""
         if not is_position(position):
@@ -222,67 +254,97 @@ class JournalReader:
             self._take_undone(position, added)
         history.recorded[position] = added
 
-    def _take_reused(self, event: Event, called: Recorded, known: Recorded | None) -> Recorded | None:
-        """Remove and return the reusable record whose outcome an event has taken, if there is one."""
+    def _take_reused(self, event: Event, from_event: Recorded, existing: Recorded | None) -> Recorded | None:
+        """Remove and return the reusable record whose outcome an event has taken; None if it has taken none.
+
+        Args:
+            event: the event that is being read.
+            from_event: a record with the event's kind, name and digest.
+            existing: the record that is already at the event's position, if any.
+        """
         if self._is_inherited and event.type == "child.started":
-            return None  # it is a copy, and an equal child run among the reusable ones belongs to another call
-        is_open = known is None or (known.is_in_doubt and (called.name, called.digest) in known.accepted)
+            return None  # The event is a copy, so an equal child run in the pool belongs to another call.
+        # The position can take an earlier outcome if it is empty, or if a person has accepted one for its step in
+        # doubt.
+        can_take_outcome = existing is None or (
+            existing.is_in_doubt and (from_event.name, from_event.digest) in existing.accepted
+        )
+        # An outcome without a start time was reused.
         was_executed = event.started_at is not None
-        if is_open and not was_executed and event.type in _MAY_REUSE:
-            return self._history.reusable.take_for(event, called.digest)
-        if known is not None and known.is_attention:
-            self._end_doubt(known.position, called)
-            return self._take_accepted(known, called.kind) if event.type in _MAY_REUSE else None
+        if can_take_outcome and not was_executed and event.type in _MAY_REUSE:
+            return self._history.reusable.take_for(event, from_event.digest)
+        # A person was asked about this call, so the answer says which record it has taken.
+        if existing is not None and existing.is_attention:
+            self._end_doubt(existing.position, from_event)
+            return self._take_accepted(existing, from_event.kind) if event.type in _MAY_REUSE else None
         return None
 
     def _take_accepted(self, attention: Recorded, kind: str) -> Recorded | None:
-        """Remove the records that a person has accepted in answer to a request, and return the last."""
+        """Remove the reusable records that a person has accepted in answer to an attention request.
+
+        Return the last of them, or None.
+        """
         taken = None
         for name, digest in attention.accepted:
             taken = self._history.reusable.take(attention.position, kind, name, digest)
         return taken
 
-    def _end_doubt(self, position: str, called: Recorded) -> None:
-        """Note that a person has settled the step of an earlier attempt, so that no later call is taken for it."""
+    def _end_doubt(self, position: str, from_event: Recorded) -> None:
+        """Remove the step in doubt that a person has decided about, so that no later call is matched with it.
+
+        That step is an at-most-once step of an earlier attempt. It has the name of `from_event`, and its position or
+        digest.
+        """
         reusable = self._history.reusable
-        for step in (*reusable.at(position), *reusable.with_digest(called.name or "", called.digest or "")):
-            if step.is_in_doubt and step.name == called.name:
+        for step in (*reusable.at(position), *reusable.with_digest(from_event.name or "", from_event.digest or "")):
+            if step.is_in_doubt and step.name == from_event.name:
                 reusable.remove(step)
                 return
 
     def _take_undone(self, position: str, step: Recorded) -> None:
-        """Note that a step was executed again. An interrupted one may have got other arguments."""
+        """Remove the earlier try of a step that was executed again from `History.undone`.
+
+        If no try has the same digest, an interrupted try of the same name is removed, since its arguments may have
+        changed.
+        """
         history = self._history
         undone = history.undone.take(position, "step", step.name, step.digest)
         if undone is None:
             if edited := history.undone.interrupted(step.name or "", position):
                 history.undone.remove(edited[0])
         elif (late := history.reusable.identical_call_of(undone)) is not None:
-            history.reusable.remove(late)  # it came too late for this attempt, and belongs to no other call
+            history.reusable.remove(late)  # The result came too late for this attempt, and belongs to no other call.
 
     def _carried(self, event: Event) -> None:
+        """Add a request that was carried over from the previous chapter."""
         self._history.carried += (Recorded("request", event.name, event.digest, begun=event),)
 
     def _drop_carried(self, request_id: str) -> None:
+        """Remove a carried request that a call of this chapter has continued."""
         carried = self._history.carried
         self._history.carried = tuple(request for request in carried if request.request_id != request_id)
 
     # ----------------------------------------------- steps that were cut off
 
     def _steps_running(self, event: Event) -> None:
+        """Add the running steps that have no record to `History.interrupted`."""
         history = self._history
-        if event.name is not None:  # a crash that a retry has inherited
+        if event.name is not None:  # An inherited crash has its source version as the event's name.
             history.crashes += (crash_at(event, self._respelled(event.name), {}, {}),)
         for step in calls_in(event, self._code):
-            tells_more = step.digest or step.position not in history.interrupted
-            if tells_more and step.position not in history.recorded:
+            # An entry that has only a name must not replace an earlier entry, which may have a digest.
+            adds_information = step.digest or step.position not in history.interrupted
+            if adds_information and step.position not in history.recorded:
                 self._end_interruption(step.position, step.name)
                 history.interrupted[step.position] = step
                 step.format = self._format
                 step.source_version = self._respelled(step.source_version)
 
     def _end_interruption(self, position: str, name: str | None) -> None:
-        """Forget the interrupted step at a position. If another operation has taken its place, it keeps its key."""
+        """Remove the interrupted step at `position`, because the operation `name` has been recorded there.
+
+        If that is a different operation, the step moves to `History.undone`, so that it keeps its idempotency key.
+        """
         history = self._history
         step = history.interrupted.pop(position, None)
         if step is None or not step.digest:
@@ -293,21 +355,25 @@ class JournalReader:
             history.undone.add(step)
 
     def _late_result(self, event: Event) -> None:
+        """Add a late result, so that a retry can reuse it instead of executing the step again."""
         history = self._history
         history.discarded_results += _discarded_steps(event)
         late = _late_step(event, self._code)
         if late is None or history.markers.is_discarded(late.position):
             return
         index_identical_calls(late.details.identical_calls, history.identical_calls)
+        # If a retry has already set the step aside and not yet executed it again, the result is reusable at once.
+        # Otherwise it waits in `late` until a retry sets its position aside.
         is_awaiting_retry = history.undone.identical_call_of(late) is not None and late.position not in history.recorded
         if not is_awaiting_retry or late.is_unverified:
             history.late[late.position] = late
-        elif history.reusable.identical_call_of(late) is None:  # several tries may have finished
+        elif history.reusable.identical_call_of(late) is None:  # Several tries may finish late; keep the first.
             history.reusable.add(late)
 
     # --------------------------------------------------- mismatches and people
 
     def _mismatched(self, event: Event) -> None:
+        """Note the code versions that did not match the journal."""
         fields = decode(event.value)
         self._history.mismatched_codes |= {fields["code"], fields.get("inputCode", fields["code"])}
 
@@ -319,9 +385,13 @@ class JournalReader:
     def _answered(self, event: Event) -> None:
         self._history.note_answer(event)
         if event.name == "attention" and decode(event.value)["outcome"] == "answered":
-            self._history.mismatched_codes = _NO_CODES  # a person wants every code version to try again
+            self._history.mismatched_codes = _NO_CODES  # After a person's answer, every code version may try again.
 
     def _accepted(self, event: Event) -> None:
+        """Note that a person has accepted a difference between the code and the journal.
+
+        The event is about a crash, a renamed field, the record at its position, or the run's input.
+        """
         if event.name == CRASH:
             self._accept_crashes(event.digest)
             return
@@ -330,9 +400,9 @@ class JournalReader:
         position = event.position or ""
         if event.name == RENAME:
             accepts = accepts._replace(renames=(*accepts.renames, (RENAME, event.digest)))
-        if known := history.recorded.get(position) or history.interrupted.get(position):
-            known.accept(event.name, event.digest)
-            if event.value is not None:  # by a person, and not inherited from another run
+        if record := history.recorded.get(position) or history.interrupted.get(position):
+            record.accept(event.name, event.digest)
+            if event.value is not None:  # An accept that was inherited from another run has no value.
                 accepts = accepts._replace(
                     unused={**accepts.unused, position: Accept(self._source_version, event.value)}
                 )
@@ -341,9 +411,11 @@ class JournalReader:
         history.accepts = accepts
 
     def _accept_crashes(self, source_version: str | None) -> None:
+        """Let the code with this source version continue after all crashes so far."""
         for crash in self._history.crashes:
             crash.source_versions.append(self._respelled(source_version))
-            if source_version and self._format < STOPPED_WORK:  # of the worker that asked
+            # This is the format of the worker that asked the person.
+            if source_version and self._format < STOPPED_WORK:
                 crash.lenient_source_versions.append(source_version)
 
     # -------------------------------------------------------------- other facts
@@ -395,29 +467,32 @@ _READERS: dict[str, Callable[[JournalReader, Event], None]] = {
 
 
 def _read_key(event: Event, operation: Recorded) -> None:
-    """Give a step the idempotency key in its record, if that has one."""
-    may_have_key = operation.kind == "step" and KEY in (event.value or "")  # spares decoding most records
+    """Set a step's idempotency key from its event, if the event has one."""
+    # Searching the text first avoids decoding most events.
+    may_have_key = operation.kind == "step" and KEY in (event.value or "")
     if may_have_key:
         fields = decode(event.value)
         operation.key = fields.get(KEY) if isinstance(fields, dict) else None
 
 
 def _discarded_steps(event: Event) -> tuple[Recorded, ...]:
-    """Return the step of a late result if it returned after it had seen its stop signal; otherwise nothing."""
+    """Return the step of a late result if it returned after seeing its stop signal; otherwise an empty tuple."""
     fields = decode(event.value)
     if not isinstance(fields, dict) or fields.get("finished") is not False:
         return ()
+    # In a late result, the field "key" has the step's position.
     return (Recorded("step", event.name, fields.get("digest"), begun=event._replace(position=fields["key"])),)
 
 
 def _late_step(event: Event, code: str | None) -> Recorded | None:
-    """Return the step whose late result an event has, as if that had come in time; None if the step failed."""
+    """Return a late result as the record of a step that completed in time; None if the event has no result."""
     fields = decode(event.value)
     if not isinstance(fields, dict) or "result" not in fields:
         return None
     text = event.value or ""
     value = placeholder_in(text) if has_large_value(text) else encode(fields["result"])
     step = Recorded("step", event.name, fields.get("digest") or None, code)
+    # Releases up to 0.4.0 did not write "finished", and also stored the results of steps that gave up early.
     step.is_unverified = not fields.get("finished")
     step.completed = event._replace(
         type="step.completed",

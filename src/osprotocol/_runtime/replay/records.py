@@ -1,4 +1,14 @@
-"""The records of one operation, and the pool of those that a retry may reuse."""
+"""The record of one operation, and the pool of records that a retry may reuse.
+
+The journal may have several events for one operation, such as a start, some failed tries and an outcome. `Recorded`
+combines them. When a retry takes a record from its position, the record goes into a `ReusableRecords` pool, where a
+later call finds it by name and digest.
+
+A step is *cut off* if it was stopped from outside while it executed, as by a timeout or a crash. An operation is
+*withdrawn* if its caller stopped waiting for it, as happens to the loser of a race. A *late result* is one that a step
+returned after the run had stopped waiting. "Late 0.1" is the release 62416b8, the last whose digests covered only the
+JSON of the arguments.
+"""
 
 from __future__ import annotations
 
@@ -22,48 +32,62 @@ from osprotocol.errors import CorruptDatabaseError, StepCrashedError, StepTimedO
 from osprotocol.protocol.events import STEPS_RUNNING
 
 CUT_OFF = "cutOff"
-"""The field in which the failure of a step says whether its last try was cut off."""
+"""The field of a step's failure that says whether the last try was cut off."""
 _CUT_OFF_CODES = (StepTimedOutError.code, StepCrashedError.code)
-"""The errors that stand for that field in the records of releases up to 0.4.0."""
+"""The error codes that mean "cut off" in the records of releases up to 0.4.0, which lack that field."""
 _PROMPT_CHARACTERS = 80
+"""How much of a request's prompt its description quotes."""
 _NOTHING: frozenset[Any] = frozenset()
 _CALLS = ("step", "child")
-"""Kinds of records that are reusable at any position."""
+"""The kinds of records that can be reused at any position."""
 _INFALLIBLE = ("sleep", "value", saga_records.SAGA)
+"""The kinds of operations whose outcome is never a failure."""
 _SAGA_WORDS = {
     saga_records.COMPLETED: "the end of a saga",
     saga_records.ROLLING_BACK: "the rollback of a saga",
     saga_records.ROLLED_BACK: "the end of a saga's rollback",
 }
 _OLD = -1
-"""Stands for the size of the parts in a fingerprint of a release up to 62416b8."""
+"""Stands for the length of `Fingerprint.parts` in a fingerprint without an identity, as up to late 0.1."""
 
 
 class Previous(NamedTuple):
-    """The child run that a new one continues, and how. Only a ``retry`` keeps its decisions."""
+    """The earlier child run that a new child run continues.
+
+    Attributes:
+        run_id: the id of the earlier child run.
+        how: the way in which it is continued. Only a ``retry`` keeps the decisions that were made in it.
+    """
 
     run_id: str
     how: Literal["retry", "again", "fork"]
 
 
 class Recorded:
-    """The journal's records of one operation.
+    """What the journal has recorded about one operation, combined from all its events.
 
     Attributes:
-        digest: the text of its `fingerprint`; the duration of a sleep; the key of a draw.
-        fingerprint: which call it is of. It is empty if there is no digest.
-        details: how that call was made.
-        code: the code version that started it; None if that was not recorded.
-        begun: the newest record of its start: intent, retry, sleep, request or child.
-        retries: failed tries of a step so far.
-        completed: the record of its outcome.
-        key: the idempotency key of a step, if it is not derived from its position.
-        accepted: the other names and digests for which a person has accepted it.
-        format: the newest that the worker knew which wrote its last record; the first if it was inherited.
-        attempt: the number of the attempt in which its outcome came about; 0 if that was in another run.
-        source_version: as `code`, and also differs after an edit that keeps a workflow's version.
-        borrowed: the record of another call, whose outcome a person has accepted for it in a retry.
-        is_unverified: it is a late result of a release up to 0.4.0, which also stored those of steps that gave up.
+        kind: the part of its event types before the dot: ``step``, ``child``, ``request``, ``sleep``, ``value`` (a
+            generated value, such as the time) or ``saga``.
+        name: the name of the step or workflow; for a request, its kind, such as ``approval``.
+        digest: the text of the `fingerprint`. For a sleep it is the duration, and for a generated value its key.
+        fingerprint: identifies the call. It is empty if there is no digest.
+        details: how the call was made. They follow the digest in the stored text.
+        code: the code version that started the operation; None if that was not recorded, as for an inherited record.
+        source_version: like `code`, but it also changes with an edit that keeps the workflow's declared version.
+        begun: the newest event of the start, such as ``step.started``, ``step.retrying`` or ``request.opened``. Most
+            steps have none, because only their outcome is recorded.
+        completed: the event of the outcome, which may be a failure; None while the operation is open.
+        retries: how many tries of a step have failed so far.
+        key: the idempotency key of a step; None if the key derives from the position.
+        accepted: the ``(name, digest)`` of each other call for which a person has accepted this record.
+        format: the newest journal format known to the worker that wrote the last event; the first format if the record
+            was inherited.
+        attempt: the number of the attempt that produced the outcome; 0 if another run produced it.
+        borrowed: the record of a call with other arguments, whose outcome a person has accepted for this call in a
+            retry.
+        is_unverified: whether this is a late result from a release up to 0.4.0. Those releases also stored the result
+            of a step that gave up early, so the work may be incomplete.
     """
 
     __slots__ = (
@@ -117,85 +141,94 @@ class Recorded:
 
     @property
     def stored_digest(self) -> str | None:
-        """Its digest and details as the journal has them, for a record that copies it."""
+        """The digest with its details, exactly as the journal has it, for an event that copies this record."""
         return self.digest and self.digest + self._details_text
 
     def take_details_of(self, newer: Recorded) -> None:
-        """Replace its details with those of a newer record of the same operation, if that has any."""
+        """Replace the call details with those of a newer record of the same operation, if that has any."""
         if newer._details_text:
             self._details_text = newer._details_text
             self.details = newer.details
 
     def add_generated_values(self, checksum: str) -> None:
-        """Give a record without draws the checksum of those that the code has seen, before it is reused."""
+        """Add the checksum of the generated values that the code has seen, before the record is reused.
+
+        The record must not have such a checksum yet.
+        """
         self.details = self.details._replace(generated_values=checksum)
         self._details_text = with_details(self._details_text, CallDetails(generated_values=checksum))
 
     def accept(self, name: str | None, digest: str | None) -> None:
-        """Note that a person has accepted it for another call."""
+        """Note that a person has accepted this record for the call with another name or digest."""
         self.accepted |= {(name, digest)}
 
     def note_reuse_of(self, earlier: Recorded) -> None:
-        """Take over where the outcome of an earlier record came from. If that had other arguments, set `borrowed`."""
+        """Note that this operation has reused an `earlier` record.
+
+        The outcome keeps the number of the attempt that produced it. If the arguments differ, `borrowed` is set.
+        """
         if earlier.completed is not None:
             self.attempt = earlier.attempt
         if earlier.fingerprint.arguments != self.fingerprint.arguments:
             self.borrowed = earlier
 
     def set_value(self, text: str) -> None:
-        """Replace the value of its outcome, such as a placeholder with what it stands for."""
+        """Replace the JSON of the outcome, for example a placeholder with the large value that it stands for."""
         self.completed = self.last._replace(value=text)
 
     @property
     def last(self) -> Event:
-        """The newest record of it."""
+        """The operation's newest event: its outcome, or else its start."""
         last = self.completed or self.begun
         assert last is not None
         return last
 
     @property
     def start_record(self) -> Event:
-        """The newest record of its start. For most steps, that is the record of their outcome."""
+        """The newest event of the operation's start. Most steps have none, and then this is their outcome."""
         return self.begun or self.last
 
     @property
     def started_at(self) -> int:
-        """When it began."""
+        """The time at which the operation began."""
         return self.start_record.started_at or self.start_record.at
 
     @property
     def request_id(self) -> str:
-        """The id of a request that has `begun`."""
+        """The id of the request. Only the record of a request that has `begun` has one."""
         return str(decode(self.start_record.value)["requestId"])
 
     @property
     def position(self) -> str:
-        """Its position in the code."""
+        """The position at which the operation was recorded. A record in a pool still reports it."""
         return self.last.position or ""
 
     @property
     def is_start(self) -> bool:
-        """Whether it is a `ctx.start`, which the journal has as a step."""
+        """Whether the operation is a `ctx.start`, which the journal records as a step."""
         return self.kind == "step" and (self.name or "").startswith(START_STEP)
 
     @property
     def begins_saga(self) -> bool:
-        """Whether it is the start of a block of `ctx.saga`."""
+        """Whether the record is the start of a `ctx.saga` block."""
         return self.last.type == saga_records.STARTED
 
     @property
     def is_call(self) -> bool:
-        """Whether it is a step or a child run, which a retry can reuse at any position."""
+        """Whether the operation is a step or a child run, which a retry can reuse at any position."""
         return self.kind in _CALLS
 
     @property
     def has_old_digest(self) -> bool:
-        """For a step or child run, whether only JSON was digested: up to 62416b8, or a `PlainTaskCall`."""
+        """Whether the digest of a step or child run covers only the JSON of its arguments.
+
+        That is so in the records of releases up to late 0.1, and in those of a `PlainTaskCall`.
+        """
         return self.fingerprint.identity is None
 
     @property
     def run_id(self) -> str | None:
-        """The run that it has started, if it is a `ctx.run` or a `ctx.start`."""
+        """The id of the run that a `ctx.run` or `ctx.start` has started; None for anything else, or if unknown."""
         if self.kind != "child" and not self.is_start:
             return None
         if self.begun is not None:
@@ -204,50 +237,61 @@ class Recorded:
 
     @property
     def failure(self) -> dict[str, Any] | None:
-        """The details of its failure; None if it did not fail."""
+        """The details of the operation's failure; None if it succeeded or is still open.
+
+        A request fails only by expiring. The entry ``terminal`` is true if the failure must not be retried
+        automatically; for a child run, it is the only entry.
+
+        Raises:
+            CorruptDatabaseError: the outcome's event has no valid value.
+        """
         if self.completed is None or self.kind in _INFALLIBLE or self.completed.type == "step.completed":
             return None
-        data = decode(self.completed.value)
-        if not isinstance(data, dict) or (self.kind == "child" and "status" not in data):
+        outcome = decode(self.completed.value)
+        if not isinstance(outcome, dict) or (self.kind == "child" and "status" not in outcome):
             raise CorruptDatabaseError("journal", f"record {self.completed.number} has no outcome")
         if self.kind == "request":
-            return data if data.get("expired") else None
+            return outcome if outcome.get("expired") else None
         if self.kind == "step":
-            return data
-        return None if data["status"] == "completed" else {"terminal": is_decided(data)}
+            return outcome
+        return None if outcome["status"] == "completed" else {"terminal": is_decided(outcome)}
 
     @property
     def may_have_effect(self) -> bool:
-        """Whether repeating it may repeat an effect. Even a child run that failed may have completed steps."""
+        """Whether executing the operation again may repeat an effect.
+
+        That holds unless the operation has failed. Even a failed child run may have completed some steps.
+        """
         return self.kind == "child" or self.failure is None
 
     @property
     def was_withdrawn(self) -> bool:
-        """Whether it is a step or child run that was stopped because its caller no longer waited for it."""
-        data = decode(self.last.value) if self.failure else {}
-        return (data if self.kind == "step" else data.get("error") or {}).get("type") == "Withdrawn"
+        """Whether this is a step or child run that was stopped because its caller no longer waited for it."""
+        outcome = decode(self.last.value) if self.failure else {}
+        return (outcome if self.kind == "step" else outcome.get("error") or {}).get("type") == "Withdrawn"
 
     @property
     def has_unknown_effect(self) -> bool:
-        """Whether it is an at-most-once step that failed because it was cut off, and may have had its effect."""
+        """Whether this is an at-most-once step that failed by being cut off, and so may have had its effect."""
         failure = self.failure if self.kind == "step" else None
         if failure is None or not failure.get("terminal"):
             return False
+        # Releases up to 0.4.0 did not write the field, so their records are judged by the error.
         return bool(failure.get(CUT_OFF, self.was_withdrawn or failure.get("code") in _CUT_OFF_CODES))
 
     @property
     def was_withdrawn_in_doubt(self) -> bool:
-        """Whether it is such a step, and was withdrawn while it executed."""
+        """Whether this is an at-most-once step that was withdrawn while it executed, with an unknown effect."""
         return self.begun is not None and self.has_unknown_effect and self.was_withdrawn
 
     def put_in_doubt(self) -> None:
-        """Drop the failure of such a step, so that a person is asked for its outcome."""
+        """Turn the failure of a cut-off step into a start without an outcome, so that a person is asked."""
         self.begun = self.last._replace(type="step.started", value=None)
         self.completed = None
 
     @property
     def reuse_warning(self) -> str:
-        """What a retry logs when it keeps a result that `is_unverified`."""
+        """The warning that a retry logs when it keeps a result that `is_unverified`."""
         return (
             f"{self.description} returned after its timeout or cancel under osprotocol 0.4.0 or earlier, and this "
             f"retry keeps that result; if the step stops early when `cancelled` is set, check that its work is complete"
@@ -255,9 +299,13 @@ class Recorded:
 
     @property
     def is_tentative(self) -> bool:
-        """Whether nothing depends on it: a step that has only failed, or a request whose answer no code saw."""
-        begun = self.begun.type if self.begun is not None else ""
-        return self.completed is None and (self.kind == "request" or begun in ("step.retrying", "step.postponed"))
+        """Whether no code has seen an outcome of the operation, and changed code may therefore replace it.
+
+        That holds for a step that waits for its next try or was postponed, and for a request whose answer was not
+        delivered.
+        """
+        start_type = self.begun.type if self.begun is not None else ""
+        return self.completed is None and (self.kind == "request" or start_type in ("step.retrying", "step.postponed"))
 
     def is_same_call(self, other: Recorded) -> bool:
         """Return whether another record has the same name and digest."""
@@ -269,44 +317,48 @@ class Recorded:
 
     @property
     def is_interrupted(self) -> bool:
-        """Whether it is a step of which the journal says only that it was running."""
+        """Whether this is a step of which the journal says only that it was running."""
         return self.completed is None and self.begun is not None and self.begun.type == STEPS_RUNNING
 
     @property
     def is_attention(self) -> bool:
-        """Whether it only asks a person about the run that the code would start at its position."""
+        """Whether this is an attention request, which only asks a person about the call at its position."""
         return self.kind == "request" and self.name == "attention"
 
     @property
     def is_denied(self) -> bool:
-        """Whether it is an approval that was rejected or expired."""
+        """Whether this is an approval that ended without being approved: it was rejected or has expired."""
         if self.kind != "request" or self.name != "approval" or self.completed is None:
             return False
         return not decode(self.completed.value)["approved"]
 
     @property
     def is_in_doubt(self) -> bool:
-        """Whether it is an at-most-once step that has started and has no known outcome."""
-        begun = self.begun.type if self.begun is not None else ""
-        return self.kind == "step" and self.completed is None and begun in ("step.started", "request.opened")
+        """Whether this is an at-most-once step that has started and has no known outcome."""
+        start_type = self.begun.type if self.begun is not None else ""
+        # The request that asks a person about such a step is recorded at the step's position, and replaces `begun`.
+        return self.kind == "step" and self.completed is None and start_type in ("step.started", "request.opened")
 
     @property
     def description(self) -> str:
-        """The operation in words."""
+        """The operation in words, for messages to people, such as "step charge"."""
         if self.completed is not None and self.completed.type in _SAGA_WORDS:
             return _SAGA_WORDS[self.completed.type]
-        asked = decode(self.begun.value) if self.kind == "request" and self.begun is not None else {}
-        return describe(self.kind, self.name, asked.get("prompt"))
+        request_fields = decode(self.begun.value) if self.kind == "request" and self.begun is not None else {}
+        return describe(self.kind, self.name, request_fields.get("prompt"))
 
 
 def is_decided(child: dict[str, Any]) -> bool:
-    """Return whether a child run that did not complete must not be retried automatically."""
+    """Return whether a child run that did not complete must not be retried automatically.
+
+    That is so if it was cancelled, or its error is terminal. `child` is the value of its ``child.completed`` event.
+    """
     details = (child.get("error") or {}).get("details") or {}
     return child["status"] == "cancelled" or bool(details.get("terminal"))
 
 
 def describe(kind: str, name: str | None, prompt: str | None = None) -> str:
-    """Return an operation in words; for a request, with the beginning of its prompt."""
+    """Return an operation in words, such as "step charge". For a request, quote the beginning of its prompt."""
     if kind == "request":
         return f"an {name}" if prompt is None else f"the {name} {prompt[:_PROMPT_CHARACTERS]!r}"
     if kind == saga_records.SAGA and name != saga_records.SAGA:
@@ -315,23 +367,35 @@ def describe(kind: str, name: str | None, prompt: str | None = None) -> str:
 
 
 class ReusableRecords:
-    """Records that lost their position. Each is taken once: first at the same position, then the oldest equal."""
+    """A pool of records that have lost their position, indexed so that a call can find its earlier record.
+
+    Each record is taken only once, so a step that is meant to run twice does. A call gets the record from its own
+    position if that matches, and otherwise the oldest equal record. A record's position, name and digest must not
+    change while it is in the pool.
+
+    Attributes:
+        by_id: all records, by their ``id()``.
+        last_taken: the position of the record that was removed last, not counting generated values; ``"0"`` at first.
+            It shows how far the code has repeated the earlier attempt.
+    """
 
     def __init__(self) -> None:
         self.by_id: dict[int, Recorded] = {}
         self._index: dict[Hashable, dict[int, Recorded]] = {}
+        """The records under each key of `_keys_of`, by their ``id()``, in the order in which they were added."""
         self._sizes: dict[int, None] = {}
+        """The `_size_of` each step's fingerprint that was ever added, as a set. It never shrinks."""
         self.last_taken = "0"
 
     def __len__(self) -> int:
         return len(self.by_id)
 
     def __iter__(self) -> Iterator[Recorded]:
-        """Oldest first."""
-        return iter(sorted(self.by_id.values(), key=lambda one: one.last.number))
+        """Iterate over a copy of the records, oldest first. Records may be removed meanwhile."""
+        return iter(sorted(self.by_id.values(), key=lambda record: record.last.number))
 
     def add(self, recorded: Recorded) -> None:
-        """Make a record reusable."""
+        """Add a record to the pool."""
         self.by_id[id(recorded)] = recorded
         if recorded.kind == "step":
             self._sizes[_size_of(recorded.fingerprint)] = None
@@ -339,7 +403,7 @@ class ReusableRecords:
             self._index.setdefault(key, {})[id(recorded)] = recorded
 
     def remove(self, recorded: Recorded) -> None:
-        """Remove a record that was reused."""
+        """Remove a record, which must be in the pool, and update `last_taken`."""
         del self.by_id[id(recorded)]
         self.last_taken = self.last_taken if recorded.kind == "value" else recorded.position
         for key in _keys_of(recorded):
@@ -347,52 +411,60 @@ class ReusableRecords:
 
     @property
     def has_old_steps(self) -> bool:
-        """Whether a step among them may have the digest of an earlier release."""
+        """Whether a step in the pool may have the digest of an earlier release; see `Recorded.has_old_digest`."""
         return _OLD in self._sizes
 
     def _under(self, *key: Hashable) -> Iterable[Recorded]:
+        """Return a live view of the records under one index key of `_keys_of`."""
         return self._index.get(key, {}).values()
 
     def at(self, position: str) -> list[Recorded]:
-        """Return the records that had a position."""
+        """Return the records that were recorded at `position`."""
         return list(self._under(position))
 
     def identical_call_of(self, other: Recorded) -> Recorded | None:
-        """Return the record of the same call as another, from the same position."""
-        same = self._under(other.kind, other.name, other.digest)
-        return next((record for record in same if record.position == other.position), None)
+        """Return the record with the same kind, name, digest and position as `other`, or None."""
+        same_calls = self._under(other.kind, other.name, other.digest)
+        return next((record for record in same_calls if record.position == other.position), None)
 
     def with_name(self, kind: str, name: str) -> Iterable[Recorded]:
         """Return the records of one step or workflow, whatever their arguments."""
         return self._under(kind, name)
 
     def interrupted(self, name: str, position: str) -> list[Recorded]:
-        """Return the interrupted calls of a step, except those in branches beside a position."""
-        return [one for one in self._under(STEPS_RUNNING, name) if not is_beside(one.position, position)]
+        """Return the interrupted calls of the step `name`, except those in branches parallel to `position`."""
+        return [step for step in self._under(STEPS_RUNNING, name) if not is_beside(step.position, position)]
 
     def with_digest(self, name: str, digest: str) -> Iterable[Recorded]:
-        """Return the steps with exactly this digest."""
+        """Return the steps with this name and exactly this digest."""
         return self._under("step", name, digest)
 
-    def with_arguments(self, name: str, whole: str, kind: str = "step") -> Iterable[Recorded]:
+    def with_arguments(self, name: str, arguments_digest: str, kind: str = "step") -> Iterable[Recorded]:
         """Return the calls whose arguments have this digest, whatever else differs."""
-        return self._under(kind, name, "arguments", whole)
+        return self._under(kind, name, "arguments", arguments_digest)
 
     def with_other_parts(self, name: str, fingerprint: Fingerprint) -> Iterator[Recorded]:
-        """Yield the steps whose arguments have more or fewer parts, or an earlier release's digest."""
+        """Yield the steps of this name whose arguments have more or fewer parts, or an earlier release's digest.
+
+        Such a step may be the same call although its digest differs, for example after a deploy has added a field.
+        """
         for size in sorted(self._sizes.keys() - {_size_of(fingerprint)}):
             yield from self._under("step", name, size)
 
     def take_for(self, event: Event, digest: str | None) -> Recorded | None:
-        """Remove and return the record that an event has reused. Equal requests differ by their answers."""
+        """Remove and return the record whose outcome a journal event has reused; None if there is none.
+
+        Equal requests may have got different answers, so the record with the event's answer is preferred. `digest` is
+        the event's digest without its details.
+        """
         kind, position = event.type.partition(".")[0], event.position or ""
         answers = self._under(kind, event.name, digest) if kind == "request" else ()
-        same = [answer for answer in answers if answer.last.value == event.value]
-        if not same:
+        same_answers = [answer for answer in answers if answer.last.value == event.value]
+        if not same_answers:
             return self.take(position, kind, event.name, digest)
-        found = next((answer for answer in same if answer.position == position), same[0])
-        self.remove(found)
-        return found
+        match = next((answer for answer in same_answers if answer.position == position), same_answers[0])
+        self.remove(match)
+        return match
 
     def take(
         self,
@@ -402,42 +474,55 @@ class ReusableRecords:
         digest: str | None,
         is_same: Callable[[Recorded], bool] | None = None,
     ) -> Recorded | None:
-        """Remove and return the record that a call can reuse, if there is one.
+        """Remove and return the record that a call can reuse; None if there is none.
+
+        A record from the call's own position is preferred. Only a step, a child run or a generated value with a key can
+        also reuse a record from another position, which must have the same digest.
 
         Args:
-            position: of the call.
-            kind: of the operation.
-            name: of the operation.
-            digest: of the call.
-            is_same: whether a record of that kind, name and position is the same call; by default, by digest.
+            position: the position of the call.
+            kind: the `Recorded.kind` of the operation.
+            name: the name of the operation.
+            digest: the digest of the call, without its details.
+            is_same: returns whether a record with that kind, name and position is the same call. By default, the
+                digests are compared.
         """
-        equal = self._equal(kind, name, digest)
-        here = (record for record in self.at(position) if (record.kind, record.name) == (kind, name))
-        found = next(filter(is_same or (lambda record: id(record) in equal), here), None)
+        equal_by_id = self._equal(kind, name, digest)
+        at_position = (record for record in self.at(position) if (record.kind, record.name) == (kind, name))
+        match = next(filter(is_same or (lambda record: id(record) in equal_by_id), at_position), None)
         is_counted_generated_value = kind == "value" and bool(digest)
         may_have_moved = kind in _CALLS or is_counted_generated_value
-        if found is None and may_have_moved:
-            found = next(iter(equal.values()), None)
-        if found is not None:
-            self.remove(found)
-        return found
+        if match is None and may_have_moved:
+            match = next(iter(equal_by_id.values()), None)
+        if match is not None:
+            self.remove(match)
+        return match
 
     def _equal(self, kind: str, name: str | None, digest: str | None) -> dict[int, Recorded]:
-        """Return the records with a digest, by id. Those of an earlier release have only that of the arguments."""
+        """Return the records with this digest, by ``id()``.
+
+        If a step or child run has none, return the records with an old digest, which covers only the arguments, for the
+        same arguments.
+        """
         equal = self._index.get((kind, name, digest), {})
         if equal or kind not in _CALLS:
             return equal
-        whole = parse_fingerprint(digest or "").arguments
-        same = self.with_arguments(name or "", whole) if kind == "step" else self._under(kind, name, whole)
-        return {id(record): record for record in same if record.has_old_digest}
+        arguments_digest = parse_fingerprint(digest or "").arguments
+        same_arguments = (
+            self.with_arguments(name or "", arguments_digest)
+            if kind == "step"
+            else self._under(kind, name, arguments_digest)
+        )
+        return {id(record): record for record in same_arguments if record.has_old_digest}
 
 
 def _size_of(fingerprint: Fingerprint) -> int:
+    """Return the length of a fingerprint's parts, which is proportional to their number; `_OLD` for an old digest."""
     return _OLD if fingerprint.identity is None else len(fingerprint.parts)
 
 
 def _keys_of(recorded: Recorded) -> list[Hashable]:
-    """Return the keys under which the pool indexes a record."""
+    """Return the keys under which the pool indexes a record. Each lookup method uses one of these shapes."""
     operation = recorded.kind, recorded.name
     keys: list[Hashable] = [(recorded.position,), operation, (*operation, recorded.digest)]
     if recorded.is_call:

@@ -1,4 +1,8 @@
-"""The small parts of a history that sum up events other than the records of operations."""
+"""Small parts of a `History` that summarize the events which are not records of operations.
+
+They count the events, and track pauses, the delivery of a cancel, and accepts. An *accept* is a person's decision that
+a run may continue although its code differs from the journal. `reader.py` updates these summaries as it reads.
+"""
 
 from __future__ import annotations
 
@@ -13,14 +17,16 @@ from osprotocol._runtime.stored.events import ACCEPTED, PATCH
 from osprotocol._values.large import large_value_in
 
 _OF_CHILDREN = ("child.waiting", "child.moving")
+"""The events that only report that a child run has begun or stopped waiting."""
 _OF_A_WAKE = ("run.claimed", "run.status", "run.progress", "run.parked")
+"""The events that one wakeup of a parked run may add."""
 
 
 class EventCounts:
-    """How many events of each type a chapter has.
+    """The number of events of each type in a chapter. Index it by event type.
 
     Attributes:
-        size: of their values, as JSON. A placeholder also counts as its large value.
+        size: the total length of the events' JSON values. For a placeholder, the size of its large value is added.
     """
 
     __slots__ = ("_by_type", "size")
@@ -33,7 +39,7 @@ class EventCounts:
         return self._by_type.get(type, 0)
 
     def add(self, events: Iterable[Event]) -> None:
-        """Count further events."""
+        """Add events to the counts and to `size`."""
         by_type = self._by_type
         for event in events:
             by_type[event.type] = by_type.get(event.type, 0) + 1
@@ -44,9 +50,13 @@ class EventCounts:
 
     @property
     def exempt_from_limit(self) -> int:
-        """How many events are patches and accepts, or only track child runs: their waits, and a wake for each."""
-        wakes = min(sum(self[type] for type in _OF_A_WAKE), self["child.ended"] * len(_OF_A_WAKE))
-        return wakes + sum(self[type] for type in (PATCH, ACCEPTED, *_OF_CHILDREN))
+        """The number of events that do not count toward the limit on a journal's length.
+
+        These are patches, accepts, the events that track the waits of child runs, and the events of one wakeup for each
+        child run that has ended.
+        """
+        wakeup_events = min(sum(self[type] for type in _OF_A_WAKE), self["child.ended"] * len(_OF_A_WAKE))
+        return wakeup_events + sum(self[type] for type in (PATCH, ACCEPTED, *_OF_CHILDREN))
 
 
 class EndedPause(NamedTuple):
@@ -57,12 +67,12 @@ class EndedPause(NamedTuple):
 
 
 class TimerShifts(NamedTuple):
-    """What has moved the ends of a run's timers.
+    """The pauses and skipped retry delays that move the deadlines of a run's timers.
 
     Attributes:
-        pauses: the start and end of each pause that has ended.
-        paused_at: when the newest pause was requested or took effect.
-        skipped: the last event with which somebody ended the retry delays that had begun.
+        pauses: the start and end time of each pause that has ended.
+        paused_at: when the newest pause was requested or took effect; None if the run was never paused.
+        skipped: the newest event with which someone cut short the retry delays that had begun; None if nobody has.
     """
 
     pauses: tuple[EndedPause, ...] = ()
@@ -70,7 +80,7 @@ class TimerShifts(NamedTuple):
     skipped: Event | None = None
 
     def after(self, event: Event) -> TimerShifts:
-        """Return them with one more event of `TIMER_SHIFTS`."""
+        """Return a copy that includes one more event, whose type is one of `TIMER_SHIFTS`."""
         if event.type == DELAY_SKIPPED:
             return self._replace(skipped=event)
         if event.type != "run.resumed":
@@ -81,7 +91,13 @@ class TimerShifts(NamedTuple):
 
 
 class DeliveredCancel(NamedTuple):
-    """When an earlier pass received the cancel, if one has, the newest format of its worker, and the event."""
+    """The delivery of a cancel to the code in an earlier pass. The defaults mean that there was none.
+
+    Attributes:
+        at: when the cancel was delivered.
+        format: the newest journal format known to the worker that delivered it.
+        event: the number of the ``cancel.delivered`` event.
+    """
 
     at: int | None = None
     format: int = NEWEST_FORMAT
@@ -89,11 +105,11 @@ class DeliveredCancel(NamedTuple):
 
 
 class Accept(NamedTuple):
-    """A person's `accept` for one record.
+    """A person's accept of one record for a call that differs from it.
 
     Attributes:
-        source_version: of the code that asked.
-        value: JSON, which has the `edit` if they accepted that at every position.
+        source_version: the source version of the code that stopped and asked.
+        value: the JSON of the event. It has the field ``edit`` if the person accepted that edit at every position.
     """
 
     source_version: str | None
@@ -101,12 +117,12 @@ class Accept(NamedTuple):
 
 
 class Accepts(NamedTuple):
-    """What people have accepted, beyond what each record keeps.
+    """What people have accepted in a run, besides what `Recorded.accepted` keeps for each record.
 
     Attributes:
-        covers_input: the run may continue without the input fields that the code does not know.
-        renames: the name and digest of each renamed field that may take its default.
-        unused: by position, those since the run last recorded an operation.
+        covers_input: whether the run may continue without the input fields that the code does not know.
+        renames: a ``(RENAME, digest)`` pair for each renamed field that may take its default.
+        unused: the accepts that were given since the run last recorded an operation, by position.
     """
 
     covers_input: bool = False
