@@ -1,7 +1,8 @@
-"""How the first release identified calls, retried steps and presented outcomes, for the runs that it started.
+"""Reproduces how the first release identified calls, retried steps and presented outcomes, for its runs.
 
-Workflow code may have passed an error's text or an approval on to a step, so a replay must get them exactly as they
-were.
+The first release is early 0.1 (commit 376b92e). Workflow code may have passed an error's text or an approval on to a
+step, where it became part of the step's digest. So a replay must get such values exactly as they were, or the call
+would no longer match its record.
 """
 
 from __future__ import annotations
@@ -23,22 +24,34 @@ from osprotocol.workflow import StepDefinition, step_definition
 
 
 def step_backoff_of(state: RunState) -> Callable[[Retry, int, float], int]:
-    """Return the function that gives the retry delays of a run's steps."""
+    """Return the function that computes the retry delays of a run's steps, by the release that started the run."""
     return step_backoff_us if state.is_from_first_release else policy.step_backoff_us
 
 
 def step_backoff_us(retry: Retry, n: int, fraction: float) -> int:
-    """Return the microseconds before retry `n` of a step. Omitted options mean no backoff, no cap and no jitter."""
-    options = {name: old if name in retry._defaulted else getattr(retry, name) for name, old in RETRY_DEFAULTS.items()}
+    """Return the delay in microseconds before retry `n` of a step, with the defaults of the first release.
+
+    Options that the user omitted mean no backoff, no cap and no jitter. `fraction` is the random number for the jitter.
+    """
+    options = {
+        name: old_default if name in retry._defaulted else getattr(retry, name)
+        for name, old_default in RETRY_DEFAULTS.items()
+    }
     return policy.backoff_us(n, retry.delay_ms, fraction=fraction, **options)
 
 
 def partial_step(
     history: History, position: str, fn: Callable[..., Any], old_digest: Callable[[], str]
 ) -> StepDefinition | None:
-    """Return the step that the first release made of a `functools.partial`, if the journal has a call in that form.
+    """Return the step as the first release defined it for a `functools.partial`, if the journal has it in that form.
 
-    That release ignored the arguments that the partial holds. `old_digest` returns its digest of the others.
+    That release ignored the arguments that the partial holds. None means that no such call was recorded at `position`.
+
+    Args:
+        history: the history of the run.
+        position: the position of the call.
+        fn: the partial.
+        old_digest: returns that release's digest of the remaining arguments. It is called only if needed.
     """
     records = (history.recorded.get(position), *history.reusable.at(position), *history.undone.at(position))
     steps = (record for record in records if record is not None and record.kind == "step")
@@ -55,13 +68,17 @@ def _untyped() -> Any:
     """Stand in for a partial's function, whose annotations the first release did not read."""
 
 
-def recorded_child(state: RunState, recorded: Recorded, data: bytes) -> bool:
-    """Return whether a record is the one that the first release wrote for a child run with this input."""
-    return state.is_from_first_release and recorded.digest == child_digest(without_metadata(data))
+def recorded_child(state: RunState, recorded: Recorded, input_json: bytes) -> bool:
+    """Return whether the first release wrote this record for a child run whose input has the JSON `input_json`."""
+    return state.is_from_first_release and recorded.digest == child_digest(without_metadata(input_json))
 
 
 def child_digest(named_input: bytes) -> str:
-    """Return the digest of a child run's input, which was the bare value of its only parameter, or null."""
+    """Return the digest that the first release gave the input of a child run.
+
+    `named_input` is a JSON object with at most one field, such as ``{"order":7}``. That release stored the bare value
+    of the only parameter (``7``), or ``null`` without one.
+    """
     value = named_input.decode().partition(":")[2].removesuffix("}")
     return arguments_digest((value or "null",), {}, first=True)
 
@@ -69,30 +86,34 @@ def child_digest(named_input: bytes) -> str:
 # ------------------------------------------------------------------- outcomes
 
 
-def recorded_failure(info: dict[str, Any]) -> bool:
+def recorded_failure(failure: dict[str, Any]) -> bool:
     """Return whether the first release recorded a step's failure. Later releases always store one of these fields."""
-    return "traceback" not in info and "attributes" not in info
+    return "traceback" not in failure and "attributes" not in failure
 
 
-def declared_error(declared: tuple[type[Exception], ...], info: dict[str, Any]) -> Exception | None:
-    """Rebuild a declared exception with its constructor. Return None if that needs more than was stored."""
-    kind = next((kind for kind in declared if kind.__name__ == info.get("raises")), None)
+def declared_error(declared: tuple[type[Exception], ...], failure: dict[str, Any]) -> Exception | None:
+    """Rebuild the exception of a failed step by calling its class with the stored arguments, as that release did.
+
+    `declared` has the classes in the step's ``raises=``. Return None if the failure names none of them, or if the
+    constructor needs more than was stored.
+    """
+    error_class = next((candidate for candidate in declared if candidate.__name__ == failure.get("raises")), None)
     try:
-        return None if kind is None else kind(*info["args"])
+        return None if error_class is None else error_class(*failure["args"])
     except TypeError:
         return None
 
 
 def restore_text(error: StepFailedError | ChildFailedError | InputExpiredError | ApprovalRejectedError) -> None:
-    """Restore the text that the first release gave an error, which was never truncated."""
+    """Give an error the message that it had in the first release, which was one line and never truncated."""
     run_id = error.run_id
     match error:
         case StepFailedError():
             tries = f" after {error.attempts} attempts" if error.attempts > 1 else ""
             text = f"step {error.step!r} failed{tries}: {error.error_type}: {error.message} (run {run_id})"
         case ChildFailedError():
-            why = f": {error.error_type}: {error.message}" if error.error_type else ""
-            text = f"child run {run_id} of workflow {error.workflow!r} ended {error.status}{why}"
+            cause = f": {error.error_type}: {error.message}" if error.error_type else ""
+            text = f"child run {run_id} of workflow {error.workflow!r} ended {error.status}{cause}"
         case InputExpiredError():
             text = f"run {run_id}: nobody answered {error.prompt!r} within {error.timeout_ms} ms"
         case ApprovalRejectedError():

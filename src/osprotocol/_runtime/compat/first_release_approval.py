@@ -1,4 +1,9 @@
-"""An approval as the first release serialized and showed it. Imported on demand: the models take milliseconds."""
+"""Approval models that serialize and print exactly as those of the first release (early 0.1) did.
+
+Workflow code may have passed an approval, or its text, on to a step. Fields that were added later would change that
+step's digest, and the replay of an old run would no longer match. The classes keep the names of the current models,
+because those appear in their ``repr``. This module is imported on demand, since defining the models takes milliseconds.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +17,13 @@ from osprotocol.protocol import request
 
 
 class Response(request.Response):
-    """A response whose newer fields are neither serialized nor shown."""
+    """One person's response to an approval request, with the newer fields left out of its JSON and ``repr``."""
 
     changed: bool = Field(default=False, exclude=True, repr=False)
     on_behalf_of: str | None = Field(default=None, exclude=True, repr=False)
     group: str | None = Field(default=None, exclude=True, repr=False)
 
+    # Pydantic also compares the classes, but this model must equal a current one with the same fields.
     def __eq__(self, other: object) -> bool:
         return isinstance(other, request.Response) and vars(self) == vars(other)
 
@@ -25,12 +31,13 @@ class Response(request.Response):
 
 
 class Approval(request.Approval[Any]):
-    """An approval whose newer fields are neither serialized nor shown."""
+    """An approval with the newer fields left out of its JSON and ``repr``."""
 
     responses: tuple[Response, ...] = ()
     value: Any = Field(default=None, exclude=True, repr=False)
 
     def require(self) -> Approval:
+        """Return the approval if it was granted. Otherwise raise the rejection with the first release's message."""
         try:
             super().require()
         except ApprovalRejectedError as error:
@@ -44,12 +51,16 @@ class Approval(request.Approval[Any]):
     __hash__ = request.Approval.__hash__
 
 
-Approval.__module__ = Response.__module__ = "osprotocol._runtime.operations.first_release_approval"  # as stored
+# Stored values and digests name these classes by this module path, so it must not change.
+Approval.__module__ = Response.__module__ = "osprotocol._runtime.operations.first_release_approval"
 
 
 def approval_of(outcome: str) -> request.Approval[Any]:
-    """Return the approval of a request that the first release opened; in the current form if it uses a newer field."""
+    """Return the approval for the JSON `outcome` of a request that the first release opened.
+
+    If a response uses a newer field, the result is a current `request.Approval`, which shows that field.
+    """
     approval = Approval.model_validate_json(outcome)
-    if any(one.changed or one.on_behalf_of or one.group for one in approval.responses):
+    if any(response.changed or response.on_behalf_of or response.group for response in approval.responses):
         return request.Approval.model_validate_json(outcome)
     return approval

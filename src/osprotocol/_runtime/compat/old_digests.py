@@ -1,6 +1,9 @@
-"""The digests of arguments that earlier releases wrote. Journals contain them, so they must not change.
+"""Computes the digests of arguments as earlier releases did, so that their records still match their calls.
 
-Releases 376b92e and 62416b8 knew a value without a JSON form by its class alone, 376b92e binary data too.
+Journals contain these digests, so the results must never change. Two releases digested only the JSON of the arguments:
+the first release (376b92e) and late 0.1 (62416b8). Both represented a value without a JSON form by the name of its
+class alone, and the first release did so for binary data too. `Pandas2Content` covers a later case, the data frames of
+release 0.2.0.
 """
 
 from __future__ import annotations
@@ -21,33 +24,35 @@ from osprotocol._values.identity.content import NEWER_FIELDS, Content, Path
 from osprotocol._values.inspection.kinds import SCALARS
 
 _DEPTH = 128
+"""The nesting depth beyond which a value is replaced by an ellipsis."""
 _ADDED_FIELDS = {
     "Approval": "value",
     "ApprovalConfig": "channels four_eyes not_by remind_ms escalate_ms escalate_to",
     "Response": "changed on_behalf_of group",
     "RunOptions": "start_at limit head_start_ms budget connection",
 }
-"""What 62416b8 added to the types that workflow code creates or gets from its context."""
+"""The fields that late 0.1 added to the types that workflow code creates or gets from its context, by class name."""
 _RECORDED_MODULES = {
     "osprotocol._runtime.operations.context": "osprotocol._runtime.context",
     "osprotocol._client.pagination": "osprotocol._listing",
 }
-"""For our own objects that workflow code can pass to a step: the module that those releases wrote for their class."""
+"""The module names that those releases wrote for our classes that code can pass to a step, by their current module."""
 
 
 def arguments_digest(args: tuple[Any, ...], kwargs: dict[str, Any], *, first: bool = False) -> str:
-    """The digest of a call's arguments as 62416b8 made it, or as the `first` release did."""
+    """Return the digest of a call's arguments as late 0.1 computed it or, with `first`, as the first release did."""
     if not kwargs and len(args) == 1:
-        data = _canonical(args[0], first)
+        encoded = _canonical(args[0], first)
     elif not kwargs and SCALARS.issuperset(map(type, args)):
         is_ascii = all(arg.isascii() for arg in args if type(arg) is str)
-        data = b"*" + (to_json(args) if is_ascii else _canonical(args, first))
+        encoded = b"*" + (to_json(args) if is_ascii else _canonical(args, first))
     else:
-        data = _canonical([args, kwargs], first)
-    return hashlib.sha256(data).hexdigest()[:16]
+        encoded = _canonical([args, kwargs], first)
+    return hashlib.sha256(encoded).hexdigest()[:16]
 
 
 def _canonical(value: Any, first: bool) -> bytes:
+    """Return the JSON that was hashed for a value: compact, with sorted keys."""
     if type(value) is int or (type(value) is str and value.isascii()):
         return to_json(value)
     text = json.dumps(plain(value, first), sort_keys=True, separators=(",", ":"), ensure_ascii=False, default=str)
@@ -55,24 +60,30 @@ def _canonical(value: Any, first: bool) -> bytes:
 
 
 def plain(value: Any, first: bool = False, hidden: list[Any] | None = None, depth: int = 0) -> Any:
-    """What a release saw of a value. The parts that it knew by their class alone are added to `hidden`.
+    """Return a value as the JSON data that an earlier release digested.
 
-    It read iterators to their end. Here they are left alone, so their digests never match.
+    Those releases read iterators to their end. Here iterators are left unread, so their digests never match.
+
+    Args:
+        value: an argument, or a part of one.
+        first: follow the first release instead of late 0.1.
+        hidden: a list that collects the parts which the release represented by their class alone.
+        depth: how deeply `value` is nested in the argument.
     """
-    kind = type(value)
-    if kind in SCALARS:
+    cls = type(value)
+    if cls in SCALARS:
         return value
     if depth > _DEPTH:
         return "…"
-    inner = partial(plain, first=first, hidden=hidden, depth=depth + 1)
+    convert = partial(plain, first=first, hidden=hidden, depth=depth + 1)
     if isinstance(value, set | frozenset):
-        return sorted(map(inner, value), key=lambda item: json.dumps(item, sort_keys=True))
+        return sorted(map(convert, value), key=lambda item: json.dumps(item, sort_keys=True))
     if isinstance(value, dict):
-        return {str(key): inner(child) for key, child in value.items()}
+        return {str(key): convert(child) for key, child in value.items()}
     if isinstance(value, list | tuple):
-        return list(map(inner, value))
-    if names := _field_names(kind, first):
-        return {name: inner(getattr(value, name, None)) for name in names}
+        return list(map(convert, value))
+    if names := _field_names(cls, first):
+        return {name: convert(getattr(value, name, None)) for name in names}
     try:
         if not _has_iterator(value):
             return from_json(to_json(value))
@@ -81,41 +92,53 @@ def plain(value: Any, first: bool = False, hidden: list[Any] | None = None, dept
             return f"<bytes {hashlib.sha256(value).hexdigest()}>"
     if hidden is not None:
         hidden.append(value)
-    return f"<{_RECORDED_MODULES.get(kind.__module__, kind.__module__)}.{kind.__qualname__}>"
+    return f"<{_RECORDED_MODULES.get(cls.__module__, cls.__module__)}.{cls.__qualname__}>"
 
 
 def _has_iterator(value: Any) -> bool:
+    """Return whether a value is or contains an iterator, which serializing it would consume."""
     content = Content(for_people=True)
     content.read(value)
     return any(isinstance(part, Iterator) for _, part in content.live)
 
 
-def _field_names(kind: type, first: bool) -> list[str]:
-    if issubclass(kind, BaseModel):
-        names = list(kind.model_fields)
+def _field_names(cls: type, first: bool) -> list[str]:
+    """Return the fields of a model or dataclass, without those added to our own classes after that release.
+
+    The result is empty for any other class.
+    """
+    if issubclass(cls, BaseModel):
+        names = list(cls.model_fields)
     else:
-        names = [field.name for field in fields(kind)] if is_dataclass(kind) else []
-    is_ours = first and kind.__module__.startswith("osprotocol.")
-    added = _ADDED_FIELDS.get(kind.__name__, "").split() if is_ours else ()
-    later = NEWER_FIELDS.get((kind.__module__, kind.__name__), ())
-    later += ("by",) if later and kind.__name__ == "RunOptions" else ()  # since 0.2.0
-    return [name for name in names if name not in (*added, *later)]
+        names = [field.name for field in fields(cls)] if is_dataclass(cls) else []
+    is_ours = first and cls.__module__.startswith("osprotocol.")
+    added_in_late_0_1 = _ADDED_FIELDS.get(cls.__name__, "").split() if is_ours else ()
+    added_later = NEWER_FIELDS.get((cls.__module__, cls.__name__), ())
+    added_later += ("by",) if added_later and cls.__name__ == "RunOptions" else ()  # The field "by" was added in 0.2.0.
+    return [name for name in names if name not in (*added_in_late_0_1, *added_later)]
 
 
 class Pandas2Content(WholeContent):
-    """Reads frames as release 0.2.0 did under pandas 2: strings as objects with a `gap`, times perhaps `in_ns`."""
+    """Reads data frames for a digest as release 0.2.0 did under pandas 2, which stored strings and times differently.
+
+    A record does not say which variant applied, so the caller tries each combination of the arguments.
+
+    Args:
+        missing_value: what stands for a missing string, None or NaN. Strings are read as an array of objects.
+        in_ns: whether times and durations are converted to nanoseconds.
+    """
 
     __slots__ = ("_gap", "_in_ns")
 
-    def __init__(self, gap: float | None, in_ns: bool) -> None:
+    def __init__(self, missing_value: float | None, in_ns: bool) -> None:
         super().__init__()
-        self._gap, self._in_ns = gap, in_ns
+        self._gap, self._in_ns = missing_value, in_ns
 
     def read(self, value: Any, path: Path = None) -> Any:
         name = type(value).__name__
         if "StringArray" in name and hasattr(value, "dtype"):
             value = value.to_numpy(object, na_value=self._gap)
         elif self._in_ns and name == "ndarray" and value.dtype.kind in "mM":
-            with suppress(OverflowError):  # pandas 2 had no such times
+            with suppress(OverflowError):  # pandas 2 had no times outside this range.
                 value = value.astype(f"{value.dtype.kind}8[ns]")
         return super().read(value, path)

@@ -1,4 +1,9 @@
-"""What the journals of earlier releases leave unsaid, and a replay or a retry has to infer."""
+"""Infers facts that the journals of earlier releases do not record, but that a replay or a retry needs.
+
+Several of these concern *generated values*, the results of `ctx.uuid()`, `ctx.random()` and `ctx.now()`. Releases up to
+0.2.0 derived them from their positions, which a retry can shift. Later releases derive them from a counter. *Hosted*
+code runs in a `ctx.host`.
+"""
 
 from __future__ import annotations
 
@@ -12,53 +17,74 @@ from osprotocol._values.json import decode
 
 
 def counts_generated_values(history: History, state: RunState) -> bool:
-    """Return False if a release up to 0.2.0 may have drawn for this chapter, or for the one that it continues."""
+    """Return whether the run's generated values derive from a counter instead of from their positions.
+
+    They do not if a release up to 0.2.0 may have generated values for this chapter, or for the one that it continues.
+    """
     if history.markers.has(WHOLE_RUN, CountedGeneratedValues()):
         return True
+    # "countsDraws" is the stored flag which says that the source of a retry or fork counted its generated values.
     has_old_source = state.is_copied and not decode(state.origin).get("countsDraws")
     return not (history.has_old_claim or has_old_source)
 
 
 def has_room_for_generated_values(history: History) -> bool:
-    """Return whether code may have drawn after the failure. Each draw leaves a gap between the recorded positions."""
+    """Return whether the code may have generated values after the failure that a retry has set aside.
+
+    Such a value takes a position, and so leaves a gap between the other records. For example, if step ``2`` failed and
+    ``3`` and ``5`` were set aside with it, ``4`` may have been a generated value. Where the positions do not show that,
+    the answer is True. A wrong True only makes the retry treat changed arguments as uncertain, and ask a person.
+    """
     records = (*history.reusable, *history.undone, *history.displaced.values())
     positions = {record.position for record in records if record.kind != "value"}
     failure = min(positions, key=parts, default="")
     if failure not in history.displaced or any(record.position == failure for record in history.reusable):
-        return True  # what failed was no step, so its position is not known
-    taken = {at for position in positions for at in (position, *groups_around(position))}
+        return True  # What failed was not a step, so its position is unknown.
+    taken = {level for position in positions for level in (position, *groups_around(position))}
+    # A position shows no gap if it is the failure, encloses it, directly follows a taken position, or is the first of
+    # its branch. Hosted positions have no order, so they prove nothing.
     unexplained = taken - {failure, *groups_around(failure), *map(after, taken)}
-    return any(map(host_of, positions)) or any(not at.endswith(".1") for at in unexplained)
+    return any(map(host_of, positions)) or any(
+        not unexplained_position.endswith(".1") for unexplained_position in unexplained
+    )
 
 
 def is_answer_passed(history: History, request: Recorded) -> bool:
-    """Return whether hosted code, under a release up to 0.2.0, skipped an answer and began another wait."""
+    """Return whether hosted code, under a release up to 0.2.0, skipped the answer to a request and began another wait.
+
+    The replay must then not insist that the code calls that request again.
+    """
     closed = history.answered.get(request.position)
     if closed is None or request.format > FIRST_FORMAT or not host_of(request.position):
         return False
-    waits = (
+    wait_starts = (
         record.begun for record in history.recorded.values() if record.format == FIRST_FORMAT and record.kind != "step"
     )
-    return any(begun is not None and begun.number > closed.number for begun in waits)
+    return any(begun is not None and begun.number > closed.number for begun in wait_starts)
 
 
 def old_hosts(history: History) -> dict[str, bool]:
     """Return, for each outermost `ctx.host` that has steps, whether a release up to 62416b8 recorded one of them."""
-    found: dict[str, bool] = {}
+    has_old_step_by_host: dict[str, bool] = {}
     for record in (*history.recorded.values(), *history.reusable, *history.undone):
         host = host_of(record.position)
         if host and record.kind == "step":
-            found[host] = found.get(host, False) or record.has_old_digest
-    return found
+            has_old_step_by_host[host] = has_old_step_by_host.get(host, False) or record.has_old_digest
+    return has_old_step_by_host
 
 
 def without_cancelled_children(events: list[Event]) -> list[Event]:
-    """Return the events without the child cancellations that followed this run's cancel, which releases recorded."""
-    cancelled = next((event.number for event in events if event.type == "run.cancelling"), None)
-    if cancelled is None:
+    """Return the events without the outcomes of the child runs that were cancelled after this run's own cancel.
+
+    Earlier releases recorded these outcomes, although they are only a consequence of the cancel.
+    """
+    cancel_number = next((event.number for event in events if event.type == "run.cancelling"), None)
+    if cancel_number is None:
         return events
     return [
         event
         for event in events
-        if event.number < cancelled or event.type != "child.completed" or decode(event.value)["status"] != "cancelled"
+        if event.number < cancel_number
+        or event.type != "child.completed"
+        or decode(event.value)["status"] != "cancelled"
     ]

@@ -1,4 +1,9 @@
-"""What a journal shows of an agent's tool calls under the releases up to 0.3.0, which recorded at most a verdict."""
+"""Recognizes an agent's tool calls in the journals of releases up to 0.3.0.
+
+Later releases store a `ToolCall` marker as the record of a tool call. The older ones stored at most a `Verdict` marker,
+which has only the rule that applied to the call. The agent adapters use these checks, through `_runtime/adapters.py`,
+to replay such a journal as it was written.
+"""
 
 from __future__ import annotations
 
@@ -9,26 +14,36 @@ from osprotocol._runtime.stored.markers import ToolCall, Verdict
 
 
 class LoneVerdicts:
-    """Whether a journal has records that are only verdicts. A pass adds its own, so it keeps the first answer."""
+    """Caches, for one pass, whether the journal has `Verdict` markers.
+
+    The pass may add such markers itself, and those must not count, so the first answer is kept.
+    """
 
     def __init__(self) -> None:
         self._exist: bool | None = None
 
     def exist_in(self, history: History) -> bool:
-        """Return that answer."""
+        """Return whether the history had a `Verdict` marker when this method was first called."""
         if self._exist is None:
             self._exist = any(history.markers.of(Verdict))
         return self._exist
 
 
 def has_only_verdicts_after(history: History, last: Recorded | None, verdicts: LoneVerdicts) -> bool:
-    """Return whether release 0.3.0 recorded a step, and no later release has recorded a call since."""
+    """Return whether release 0.3.0 recorded the step `last`, and no later release has recorded a tool call since.
+
+    `last` is the record whose outcome the replay has delivered most recently, if there is one.
+    """
     is_old_step = last is not None and last.kind == "step" and last.format < SAFE_RECOVERY
     return is_old_step and verdicts.exist_in(history) and not any(history.markers.of(ToolCall))
 
 
 def has_old_try(history: History, position: str, key: str, key_prefix: str) -> bool:
-    """Return whether such a release began the step at a position, or an unfinished one, with an idempotency key."""
+    """Return whether a release up to 0.3.0 began a step with the idempotency key `key`.
+
+    The step at `position` counts, and so does any interrupted or displaced step. A step without a stored key had
+    ``KEY_PREFIX:POSITION``.
+    """
     tries = (history.recorded.get(position), *history.interrupted.values(), *history.displaced.values())
     old_tries = (record for record in tries if record is not None and record.format < SAFE_RECOVERY)
     return key in (record.key or f"{key_prefix}:{record.position}" for record in old_tries)

@@ -1,4 +1,10 @@
-"""The rules of a request with their sets unsorted, as the releases up to 0.3.0 recorded them."""
+"""Reconstructs the order in which releases up to 0.3.0 digested the sets in a request's rules.
+
+The *rules* of an approval are a tuple of its options, such as its timeout and approvers, and their digest is part of
+the request's fingerprint. If the user passes names as a set, this release sorts them. The earlier releases took the
+set's iteration order, which can differ between processes. To recognize their records, the caller tries each order that
+`orders_of` yields.
+"""
 
 from __future__ import annotations
 
@@ -12,26 +18,43 @@ from osprotocol.protocol.approval import ApprovalConfig
 
 
 def orders_of(
-    rules: tuple[Any, ...], config: ApprovalConfig | None, opened: Event | None, rows: Callable[..., list[Any]]
+    rules: tuple[Any, ...], config: ApprovalConfig | None, opened: Event | None, query_rows: Callable[..., list[Any]]
 ) -> Iterator[tuple[Any, ...]]:
-    """Yield the rules as they are, then in the order of their sets here, then in that of the stored request."""
+    """Yield the rules in each order that a recorded digest may have used.
+
+    The rules come first as they are. If the user passed a set, they follow in this process's iteration order, and then
+    in the order of the stored request.
+
+    Args:
+        rules: the rules of the current call, with their sets sorted.
+        config: the options of the approval; None for other requests.
+        opened: the event that opened the recorded request, if there is one.
+        query_rows: runs a named query with its parameters, and returns the rows. It is called only for the last order.
+    """
     yield rules
     if config is None or not config._order_by_set:
         return
     yield _arranged(rules, config._order_by_set)
-    found = rows("request_by_id", (decode(opened.value)["requestId"],)) if opened else ()
-    for one in map(RequestState._make, found):
-        lists = {"approvers": decode(one.approvers), "channels": decode(one.channels)}
-        yield _arranged(rules, lists | parse_rules(one.rules)._asdict())
+    request_rows = query_rows("request_by_id", (decode(opened.value)["requestId"],)) if opened else ()
+    for stored_request in map(RequestState._make, request_rows):
+        lists = {"approvers": decode(stored_request.approvers), "channels": decode(stored_request.channels)}
+        yield _arranged(rules, lists | parse_rules(stored_request.rules)._asdict())
 
 
 def _arranged(rules: tuple[Any, ...], order_by_name: Mapping[str, Sequence[Any]]) -> tuple[Any, ...]:
-    def arrange(rule: Any, names: Sequence[str] = ("approvers", "channels")) -> Any:
+    """Return the rules with each list of names put in the order that `order_by_name` has for its option.
+
+    The tuple does not say which option a list is, so a list is reordered only if the option's order has all its
+    members.
+    """
+
+    def arrange(rule: Any, option_names: Sequence[str] = ("approvers", "channels")) -> Any:
+        # The options `not_by` and `escalate_to` are entries of a dict. The approvers and channels are bare lists.
         if isinstance(rule, dict):
             return rule | {name: arrange(rule[name], (name,)) for name in rule.keys() & {"not_by", "escalate_to"}}
-        for name in names if isinstance(rule, list | tuple) else ():
-            if len(known := [one for one in order_by_name.get(name, ()) if one in rule]) == len(rule):
-                return type(rule)(known)
+        for name in option_names if isinstance(rule, list | tuple) else ():
+            if len(ordered := [member for member in order_by_name.get(name, ()) if member in rule]) == len(rule):
+                return type(rule)(ordered)
         return rule
 
     return tuple(map(arrange, rules))

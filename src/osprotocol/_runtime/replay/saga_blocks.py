@@ -1,4 +1,10 @@
-"""The blocks of `ctx.saga` in a history, and how each has ended."""
+"""Finds the `ctx.saga` blocks in a history, and how each has ended.
+
+A block's code registers *undos*, steps that run in reverse order (the *rollback*) if the block does not complete. The
+start of a block is recorded at the block's own position, such as ``3``. Its body and its rollback are two branches
+under that position, such as ``3.1`` and ``3.2``, and the other events of the block are recorded there.
+`_lifecycle/saga_records.py` defines these events.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +21,14 @@ from osprotocol.errors import CorruptDatabaseError
 
 @dataclass
 class Block:
-    """The records of a block's own progress."""
+    """The events that mark the progress of one `ctx.saga` block. Each is None until it has happened.
+
+    Attributes:
+        started: the code has entered the block.
+        completed: the body has ended normally.
+        rolling_back: the rollback has begun.
+        rolled_back: the rollback has ended.
+    """
 
     started: Event
     completed: Event | None = None
@@ -24,35 +37,35 @@ class Block:
 
     @property
     def is_open(self) -> bool:
-        """Whether it has neither completed nor rolled back."""
+        """Whether the block has neither completed nor finished its rollback."""
         return self.completed is None and self.rolled_back is None
 
     @property
     def branch(self) -> int:
-        """The number of its body."""
+        """The branch number of the block's body. The rollback has the next number."""
         return int(decode(self.started.value)["branch"])
 
     @property
     def cause(self) -> saga_records.Cause | None:
-        """Why it has begun to roll back, if it has."""
+        """Why the block began to roll back; None if it has not."""
         return None if self.rolling_back is None else decode(self.rolling_back.value)["cause"]
 
     @property
     def skipped(self) -> list[str]:
-        """The names of the undos that a person has skipped."""
+        """The names of the undos that a person has skipped; empty until the rollback has ended."""
         return [] if self.rolled_back is None else list(decode(self.rolled_back.value)["skipped"])
 
     @property
     def has_skipped_wait(self) -> bool:
-        """Whether a person has let its rollback continue beside work that had not ended."""
+        """Whether a person has let the rollback continue although work in the block had not ended."""
         return self.rolled_back is not None and bool(decode(self.rolled_back.value).get("skippedWait"))
 
 
 def blocks_in(recorded: Mapping[str, Recorded]) -> dict[str, Block]:
-    """Return the blocks by position, in the order in which they began. This reads all records.
+    """Return the saga blocks by position, in the order in which they began. This scans all records.
 
     Raises:
-        CorruptDatabaseError: a block ends that has not begun.
+        CorruptDatabaseError: an event belongs to a block that has not begun.
     """
     blocks: dict[str, Block] = {}
     for position, record in recorded.items():
@@ -75,36 +88,44 @@ def blocks_in(recorded: Mapping[str, Recorded]) -> dict[str, Block]:
 
 
 def rolled_back(blocks: Mapping[str, Block]) -> dict[str, Block]:
-    """Return the blocks that have rolled back, without those inside them."""
-    found = {position: block for position, block in blocks.items() if block.rolled_back is not None}
-    return {position: block for position, block in found.items() if block_of(position, found) == position}
+    """Return the blocks that have finished their rollback, except those nested in another such block."""
+    all_rolled_back = {position: block for position, block in blocks.items() if block.rolled_back is not None}
+    return {
+        position: block
+        for position, block in all_rolled_back.items()
+        if block_of(position, all_rolled_back) == position
+    }
 
 
 def block_of(position: str, blocks: Collection[str]) -> str | None:
-    """Return the outermost of these blocks that is at a position or contains it."""
+    """Return the position of the outermost of the `blocks` that is at `position` or contains it; None if none does."""
     if not blocks:
         return None
     return next(filter(blocks.__contains__, reversed((position, *groups_around(position)))), None)
 
 
 def is_in_rollback(position: str, blocks: Mapping[str, Block]) -> bool:
-    """Return whether a position is that of an undo, or of another record of a rollback."""
+    """Return whether `position` is directly in a block's rollback, as an undo or an event of the rollback is."""
     group = group_of(position)
     return group in blocks and position.startswith(saga_records.rollback_prefix(group, blocks[group].branch))
 
 
 def undos_by_block(recorded: Mapping[str, Recorded], blocks: Collection[str]) -> dict[str, set[str]]:
-    """Return the undos that were registered inside each block, as their names and the digests of their arguments."""
-    found: dict[str, set[str]] = {block: set() for block in blocks}
+    """Return the undos that were registered inside each of the `blocks`, nested blocks included, by block position.
+
+    An undo is given as its name and the digest of its arguments, separated by a space. `OfferedSaga` markers store
+    these texts, so their form must not change.
+    """
+    undos: dict[str, set[str]] = {block: set() for block in blocks}
     for position, record in recorded.items():
         if record.last.type == saga_records.UNDO_REGISTERED:
-            for block in filter(found.__contains__, groups_around(position)):
-                found[block].add(f"{record.name} {record.fingerprint.arguments}")
-    return found
+            for block in filter(undos.__contains__, groups_around(position)):
+                undos[block].add(f"{record.name} {record.fingerprint.arguments}")
+    return undos
 
 
 def last_registrations(recorded: Mapping[str, Recorded], blocks: Collection[str]) -> dict[str | None, int]:
-    """Return, for each outermost block that has undos, the number of the record of its newest."""
+    """Return the event number of the newest undo registration in each outermost block that has one, by position."""
     return {
         block_of(position, blocks): record.last.number
         for position, record in recorded.items()

@@ -1,6 +1,12 @@
-"""`SagaOutline`: a history as `retry_plan.py` sees it, in which a saga that has rolled back is one operation.
+"""`SagaOutline`: the view of a history in which each saga that has rolled back is a single operation.
 
-Such a block replays whole or is discarded whole. A part of it would be work that was undone, or an undo of nothing.
+`retry_plan.py` plans a retry on this view, because such a saga must be replayed whole or *discarded* whole, which means
+that it begins again. Keeping only a part would reuse work that was undone, or replay an undo without its work. The
+outline also says which sagas count as failures, and which records must keep their positions for a saga's sake.
+
+A *block* is one `ctx.saga`, and is identified by its position. The *causes* are the failures that led to the error
+which ended the attempt. A block is *stopped* if it rolled back because its branch was stopped, as when a parallel
+branch fails or wins a race.
 """
 
 from __future__ import annotations
@@ -15,24 +21,29 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.replay.saga_blocks import block_of, is_in_rollback, last_registrations, rolled_back
 
 _INTERRUPTIONS = ("cancel", *saga_records.HALTING_CAUSES)
+"""The causes of a rollback that come from outside the code: a cancel, the run's timeout, or the end of its cleanup
+time."""
 
 
 class SagaOutline:
-    """What the sagas of a history mean for its retry.
+    """What the sagas in a history mean for its retry. The given history is not changed.
 
     Attributes:
         undone: the outermost blocks that have rolled back, by position.
-        history: has one record for each of them, whose outcome is the end of its rollback.
+        history: the collapsed history. It has one record for each of those blocks, whose outcome is the end of the
+            rollback, and none of the records inside them.
     """
 
-    def __init__(self, whole: History) -> None:
-        self._whole = whole
-        self._blocks = whole.saga_blocks()
+    def __init__(self, full_history: History) -> None:
+        self._whole = full_history
+        self._blocks = full_history.saga_blocks()
         self.undone = rolled_back(self._blocks)
         self._records_by_block: dict[str, list[Recorded]] = {position: [] for position in self.undone}
-        self.history = self._collapse() if self.undone else whole
+        """The records that were collapsed into each rolled-back block. `_collapse` fills the lists."""
+        self.history = self._collapse() if self.undone else full_history
 
     def _collapse(self) -> History:
+        """Return the history with one record for each rolled-back block, and collect the records inside the blocks."""
         recorded: dict[str, Recorded] = {}
         block_by_end: dict[str | None, str] = {}
         for position, record in self._whole.recorded.items():
@@ -45,89 +56,113 @@ class SagaOutline:
                 recorded[block] = Recorded(record.kind, record.name, None, begun=record.last)
                 recorded[block].completed = end._replace(position=block)
                 block_by_end[end.position] = block
+        # In the order of outcomes, a block takes the place of the end of its rollback. Its other outcomes drop out.
         order = (block_by_end.get(position, position) for position in self._whole.order)
         return self._whole.with_operations(recorded, list(filter(recorded.__contains__, order)))
 
     def expanded(self, positions: Sequence[str]) -> tuple[str, ...]:
-        """Return these positions, and those inside the blocks among them."""
+        """Return the `positions`, followed by all positions inside the rolled-back blocks among them."""
         inside = (record.position for block in positions for record in self._records_by_block.get(block, ()))
         return (*positions, *inside)
 
     def is_in_block(self, position: str) -> bool:
-        """Return whether a position belongs to any saga."""
+        """Return whether `position` is that of a saga or inside one, however the saga has ended."""
         return block_of(position, self._blocks) is not None
 
     # -------------------------------------------------------------- what failed
 
     def causes_among(self, positions: Iterable[str]) -> list[str]:
-        """Return the causes of a failure, with each block in the place of what it contains.
+        """Return the causes of a failure, with each position inside a rolled-back block replaced by the block's.
 
-        A stopped block is only a consequence. It counts if nothing else does, since the code itself has then raised.
+        A stopped block is only a consequence of another failure, so it is left out. If nothing else remains, the
+        stopped blocks do count, since the code itself has then raised.
         """
         causes = dict.fromkeys(block_of(position, self.undone) or position for position in positions)
         return [cause for cause in causes if not self.was_stopped(cause)] or list(causes)
 
     def was_stopped(self, position: str) -> bool:
-        """Return whether a block has rolled back at a position because its branch was stopped."""
+        """Return whether `position` is that of a block that rolled back because its branch was stopped."""
         return position in self.undone and self.undone[position].cause == "stop"
 
     def failures(self, causes: Collection[str]) -> dict[str, dict[str, Any]]:
-        """Return, as for a step, the failure of each block that has raised or is one of the causes."""
-        named = set(causes)
+        """Return the failure of each rolled-back block that raised an error or is one of the `causes`, by position.
+
+        Each failure has the form of `Recorded.failure`, with only the entry ``terminal``.
+        """
+        cause_positions = set(causes)
         return {
-            position: {"terminal": self._is_terminal(position, named)}
+            position: {"terminal": self._is_terminal(position, cause_positions)}
             for position, block in self.undone.items()
-            if block.cause == "error" or position in named
+            if block.cause == "error" or position in cause_positions
         }
 
     def _is_terminal(self, block: str, causes: Collection[str]) -> bool:
+        """Return whether a block rolled back for a reason that an automatic retry must not repeat.
+
+        Such a reason is a denied approval or a terminal failure in the block's body.
+        """
         body = [record for record in self._records_by_block[block] if not is_in_rollback(record.position, self._blocks)]
         failed = [record for record in body if record.is_denied or (record.failure and not record.was_withdrawn)]
         reasons = [record for record in failed if record.position in causes]
         if not reasons and block not in causes:
-            reasons = failed[-1:]  # the code has collected its exception, and this is the likeliest reason for that
+            # No cause points at this block, so the code has collected its exception. The last failure in the body is
+            # the likeliest reason for that exception.
+            reasons = failed[-1:]
         return any(record.is_denied or (record.failure or {}).get("terminal") for record in reasons)
 
     def settled(self, failures: Iterable[str]) -> set[str]:
-        """Return the failures after which a completed saga has registered undos, or was followed by other work.
+        """Return the `failures` inside completed sagas that a retry must not repeat.
 
-        Repeating one would reopen the saga without these undos, although the work that they cover is done. Or it could
-        roll back after all, beneath work that relies on it.
+        A failure is settled if the saga registered an undo after it. Repeating the failure would reopen the saga
+        without that undo, although the work that the undo covers is done. A failure is also settled if other work has
+        followed the saga, which could otherwise roll back after all, beneath work that relies on it.
         """
         if not self._blocks:
             return set()
         recorded = self.history.recorded
-        newest = last_registrations(recorded, self._blocks)
+        last_undo_number = last_registrations(recorded, self._blocks)
         reached = furthest(recorded)
-        found = set()
+        settled = set()
         for position in failures:
             block = block_of(position, self._blocks)
             if block is None:
                 continue
             is_relied_on = self._blocks[block].completed is not None and is_past(reached, after(block))
-            if is_relied_on or newest.get(block, 0) > recorded[position].last.number:
-                found.add(position)
-        return found
+            if is_relied_on or last_undo_number.get(block, 0) > recorded[position].last.number:
+                settled.add(position)
+        return settled
 
     def interrupted(self) -> list[str]:
-        """Return the blocks whose rollback a cancel or the run's timeout has caused. No replay would get there."""
+        """Return the blocks that rolled back because of a cancel or the run's timeout.
+
+        A replay would never get to such a rollback, so these blocks have to begin again.
+        """
         return [position for position, block in self.undone.items() if block.cause in _INTERRUPTIONS]
 
     def overtaken(self) -> list[str]:
-        """Return the blocks whose rollback has ended after a cancel or the run's timeout."""
-        since = self._whole.interruption_event
-        return [position for position in self.undone if 0 < since < self.history.recorded[position].last.number]
+        """Return the blocks whose rollback ended after a cancel or the run's timeout, whatever had caused it."""
+        # The number is 0 if the attempt was not interrupted.
+        interruption_number = self._whole.interruption_event
+        return [
+            position
+            for position in self.undone
+            if 0 < interruption_number < self.history.recorded[position].last.number
+        ]
 
-    # ------------------------------------------------- the branches beside that
+    # --------------------------------------- sagas in branches beside a failure
 
     def stopped_by(self, repeats: Collection[str]) -> list[str]:
-        """Return the blocks that one of these failures may have stopped. Without it, they would continue."""
+        """Return the blocks that may have been stopped by one of the failures in `repeats`.
+
+        Without that failure they would continue, so they have to begin again.
+        """
         return [block for block, group in self._stopped_after(repeats).items() if group is None]
 
     def _stopped_after(self, repeats: Collection[str]) -> dict[str, str | None]:
-        """Return the blocks that were stopped after a failure beside them.
+        """Return the blocks that were stopped after one of the failures in `repeats` in a parallel branch.
 
-        Each comes with the group, such as a race, that has stopped it for a reason of its own, if one has.
+        Each block maps to the position of the group, such as a race, that stopped it for a reason of its own. None
+        means that there is no such group, so the failure may have stopped the block.
         """
         stopped = list(filter(self.was_stopped, self.undone))
         if not stopped:
@@ -135,20 +170,29 @@ class SagaOutline:
         recorded = self.history.recorded
         first_by_group = _first_by_group(recorded, repeats)
         reached = furthest(position for position in recorded if not self.history.markers.is_cleanup(position))
-        found = {}
+        group_by_block = {}
         for block in stopped:
             groups = list(groups_around(block))
-            ended = recorded[block].last.number
-            if any(first_by_group.get(group, ended) < ended for group in groups):
-                own = (group for group in reversed(groups) if group not in first_by_group)
-                found[block] = next((group for group in own if _is_followed(reached, group)), None)
-        return found
+            end_number = recorded[block].last.number
+            if any(first_by_group.get(group, end_number) < end_number for group in groups):
+                # A group without a failure that the code continued after has ended normally, so it stopped the block
+                # itself. Cleanup does not count as continuing. The outermost such group is taken.
+                groups_without_failure = (group for group in reversed(groups) if group not in first_by_group)
+                group_by_block[block] = next(
+                    (group for group in groups_without_failure if _is_followed(reached, group)), None
+                )
+        return group_by_block
 
     def pinned(self, repeats: Collection[str], cleanup: Iterable[str]) -> set[str]:
-        """Return what keeps its position although it may have come after a failure in another branch.
+        """Return the positions that a retry keeps although they may have come after a failure in another branch.
 
-        That is the sagas there, and all that led to them. One that lost its position would begin again, and could then
-        succeed after its fallback, or be stopped with only some of its undos.
+        These are the sagas in the other branches, and everything that led to them. A saga that lost its position would
+        begin again, and could then succeed after its fallback has run, or be stopped with only some of its undos
+        registered.
+
+        Args:
+            repeats: the positions of the failures that the retry repeats.
+            cleanup: the positions of what stopped branches called after those failures. A saga there is not pinned.
         """
         if not self._blocks:
             return set()
@@ -156,8 +200,11 @@ class SagaOutline:
         leaving = {*repeats, *behind(recorded, repeats)}
         blocks_of_cleanup = self._blocks.keys() & cleanup
         group_by_block = self._stopped_after(repeats)
+        # Collect the position just after each saga record that stays. A block that a race has stopped pins the whole
+        # race, including its winner.
         ends = []
         for position, record in recorded.items():
+            # Merely entering a block pins nothing. A registered undo, a completion or a rollback does.
             is_progress = record.kind == saga_records.SAGA and not record.begins_saga
             if is_progress and position not in leaving and block_of(position, blocks_of_cleanup) is None:
                 ends.append(after(group_by_block.get(position) or position))
@@ -167,16 +214,16 @@ class SagaOutline:
 
 
 def _first_by_group(recorded: Mapping[str, Recorded], positions: Iterable[str]) -> dict[str, int]:
-    """Return, for each group with some of these outcomes, the number of the first."""
-    first: dict[str, int] = {}
+    """Return the event number of the earliest outcome at these `positions` in each group, by the group's position."""
+    first_number_by_group: dict[str, int] = {}
     for record in filter(None, map(recorded.get, positions)):
         number = record.last.number
         for group in groups_around(record.position):
-            first[group] = min(number, first.get(group, number))
-    return first
+            first_number_by_group[group] = min(number, first_number_by_group.get(group, number))
+    return first_number_by_group
 
 
 def _is_followed(reached: Mapping[str, int], position: str) -> bool:
-    """Return whether the branch of a position has a later operation."""
+    """Return whether the branch of `position` has a later operation, according to `reached`, a result of `furthest`."""
     branch, _, number = position.rpartition(".")
     return reached.get(branch, 0) > int(number)

@@ -1,7 +1,11 @@
-"""`UndoneCalls`: which new calls may repeat an at-most-once call of a saga that a retry has discarded.
+"""`UndoneCalls`: finds the new calls that may repeat an at-most-once call of a discarded saga.
 
-Other arguments prove nothing here, since the steps before such a call now have other results. So each call of that name
-is suspected, until one has come that is in its place or has its arguments.
+When a retry begins a rolled-back saga again, it discards the saga's records, and leaves an `UndoneCall` marker for each
+call that may not be safe to repeat. A person has to confirm any new call that may repeat one of these.
+
+Different arguments prove nothing here, because the steps before the call have new results. So every new call of the
+same name is suspected, until the discarded call is *settled*: a new call has the corresponding position in the
+restarted saga, or the same arguments. A wrong suspicion costs only an unnecessary question.
 """
 
 from __future__ import annotations
@@ -15,41 +19,71 @@ from osprotocol._runtime.stored.markers import RepeatedCall, UndoneCall
 
 
 class Repetition(NamedTuple):
-    """The position of the `earlier` call that a new one may repeat, and those of the calls that it `settles`."""
+    """The discarded call that a new call may repeat.
+
+    Attributes:
+        earlier: the position of the discarded call.
+        settles: the positions of the discarded calls that the new call accounts for, so that other calls are no longer
+            suspected of repeating them. It is empty if the new call is only a suspect.
+    """
 
     earlier: str
     settles: tuple[str, ...] = ()
 
 
 class UndoneCalls:
-    """The discarded calls of one step or workflow. Unless it is at-most-once, only those that ran such a step."""
+    """The discarded calls of one step or workflow.
+
+    Args:
+        markers: the markers of the run.
+        kind: ``step`` or ``child``.
+        name: the name of the step or workflow.
+        is_at_most_once: whether it is declared at-most-once. If it is not, a discarded call counts only if the run that
+            it started may have executed an at-most-once step.
+    """
 
     def __init__(self, markers: MarkerIndex, kind: str, name: str, *, is_at_most_once: bool) -> None:
         self._markers = markers
         self._arguments_by_position: dict[str, str] = {}
+        """The digest of the arguments of each discarded call, by its position."""
         for position, marker in markers.of(UndoneCall):
             facts = UndoneCall.Facts.parse(markers.value_of(position, marker))
             if (facts.kind, facts.name) == (kind, name) and (is_at_most_once or facts.nested):
                 self._arguments_by_position[position] = facts.arguments
         self._repeater_by_position = {marker.earlier: position for position, marker in markers.of(RepeatedCall)}
+        """The position of the new call that has settled a discarded call, by the position of the discarded call."""
 
-    def take(self, position: str, arguments: Iterable[str]) -> Repetition | None:
-        """Return what a call may repeat, given the digests of its arguments, and note what it settles."""
-        found = self._find(position, arguments) if self._arguments_by_position else None
-        if found is not None:
-            self._repeater_by_position |= dict.fromkeys(found.settles, position)
-        return found
+    def take(self, position: str, argument_digests: Iterable[str]) -> Repetition | None:
+        """Return the discarded call that the call at `position` may repeat, or None, and note what it settles.
 
-    def _find(self, position: str, arguments: Iterable[str]) -> Repetition | None:
-        known = self._arguments_by_position
-        if in_place := tuple(filter(known.__contains__, self._markers.earlier_positions(position))):
+        `argument_digests` has a digest of the call's arguments for each way in which they can be passed.
+        """
+        repetition = self._find(position, argument_digests) if self._arguments_by_position else None
+        if repetition is not None:
+            self._repeater_by_position |= dict.fromkeys(repetition.settles, position)
+        return repetition
+
+    def _find(self, position: str, argument_digests: Iterable[str]) -> Repetition | None:
+        """Match a call by its position in the saga, else by its arguments, else as a mere suspect."""
+        arguments_by_position = self._arguments_by_position
+        if in_place := tuple(filter(arguments_by_position.__contains__, self._markers.earlier_positions(position))):
             return Repetition(in_place[-1], in_place)
-        unsettled = [earlier for earlier in known if self._repeater_by_position.get(earlier, position) == position]
-        digests = set(arguments)
-        if equal := next((earlier for earlier in unsettled if known[earlier] in digests), None):
-            return Repetition(equal, (equal,))
+        # A call that this very position has settled in an earlier pass still counts, so that a replay gets the same
+        # answer.
+        unsettled = [
+            earlier
+            for earlier in arguments_by_position
+            if self._repeater_by_position.get(earlier, position) == position
+        ]
+        digests = set(argument_digests)
+        if same_arguments := next(
+            (earlier for earlier in unsettled if arguments_by_position[earlier] in digests), None
+        ):
+            return Repetition(same_arguments, (same_arguments,))
+        # A call in a branch parallel to the saga is not suspected.
         suspects = (earlier for earlier in unsettled if not is_beside(self._saga_of(earlier), position))
         return next(map(Repetition, suspects), None)
 
     def _saga_of(self, position: str) -> str:
+        """Return the position of the outermost discarded saga that contains a discarded call."""
         return next((group for group in groups_around(position) if not self._markers.is_discarded(group)), position)

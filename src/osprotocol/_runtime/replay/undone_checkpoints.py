@@ -1,9 +1,13 @@
-"""Decides whether the work behind a stored checkpoint may have been undone, so that its step has to start over.
+"""Decides whether a step may continue from its stored checkpoint, or has to start over.
 
-Whatever the same line of code has executed since may have done that, such as a `finally` step that drops the table.
-Branches that run beside the step do not count. For a child run, the code of its parents does.
+A checkpoint describes partial work, and later code may have undone that work, as a ``finally`` step that drops a table
+does. The engine cannot know what a step undoes, so any step or child run that has executed since in the same *flow*
+makes the checkpoint invalid. The flow is the code that leads to and from the step: parallel branches do not count, and
+for a child run, the code of its parents does. Where the journals leave a doubt, the step starts over, which only costs
+time.
 
-The journals tell, so it does not matter which process, or which release, has executed or retried the run.
+The decision is made from the journals alone, so it does not matter which process or release has executed or retried the
+run.
 """
 
 from __future__ import annotations
@@ -25,10 +29,18 @@ from osprotocol._values.json import decode, reads_stored
 from osprotocol.protocol.events import STEPS_RUNNING
 
 _UNKNOWN = "it is not known what has run since"
+"""The reason to start over when a run or event that the search needs cannot be found."""
 
 
 class _Call(NamedTuple):
-    """A step or child run in a journal. `at` is when it began; for the one with the checkpoint, when that was saved."""
+    """A step or child run in a journal.
+
+    Attributes:
+        position: its position in that journal.
+        name: the name of the step or workflow.
+        at: when it began, in ISO format, which compares correctly as text. For the call that the checkpoint belongs to,
+            this is when the checkpoint was saved.
+    """
 
     position: str
     name: str
@@ -37,27 +49,35 @@ class _Call(NamedTuple):
 
 @reads_stored
 def reason_to_start_over(reader: Reader, checkpoint: CheckpointRow, run: RunState) -> str | None:
-    """Return why a run must not continue from a checkpoint; None if it may.
+    """Return why `run` must not continue from a checkpoint, in words for people; None if it may.
 
-    The run has saved it, or is a retry of the one that has.
+    `run` is the run that saved the checkpoint, or a direct or indirect retry of that run.
     """
-    saver = run if checkpoint.run == run.key else reader.load(checkpoint.run)
-    if saver is None:
+    saving_run = run if checkpoint.run == run.key else reader.load(checkpoint.run)
+    if saving_run is None:
         return _UNKNOWN
     step = _Call(checkpoint.position, checkpoint.step, to_iso(checkpoint.saved_at))
-    events = _work_since(reader, saver, checkpoint.event, step.position)
-    if host_of(step.position) and not (saver.is_final or any(_ends(event, step) for event in events)):
-        return None  # the hosted code still waits for the step, so all that it has called runs beside it
-    return _reason_between(reader, saver, run, step, events)
+    events = _work_since(reader, saving_run, checkpoint.event, step.position)
+    if host_of(step.position) and not (saving_run.is_final or any(_ends(event, step) for event in events)):
+        return None  # The code in `ctx.host` still waits for the step, so all its other calls are parallel to it.
+    return _reason_between(reader, saving_run, run, step, events)
 
 
 def _ends(event: Event, step: _Call) -> bool:
-    """Return whether the code may have stopped waiting for a step at an event."""
+    """Return whether the code may have stopped waiting for `step` at this event."""
     return _is_outcome_of(event, step) or event.type in (CANCEL, ROLLING_BACK, *SETTING_ASIDE)
 
 
 def _reason_between(reader: Reader, first: RunState, last: RunState, call: _Call, events: list[Event]) -> str | None:
-    """Search the later `events` of the `first` run, its retries up to the `last`, and the code that awaited them."""
+    """Return a reason to start over from a run, its retries or the parents that awaited them; None if there is none.
+
+    Args:
+        reader: reads runs and their journals.
+        first: the run in which the checkpoint was saved, or one of its ancestors.
+        last: the newest run to search, which is `first` or a retry that descends from it.
+        call: the step with the checkpoint or, in an ancestor, the child run that contains it.
+        events: the events of `first` since the checkpoint, or since the start of that child run.
+    """
     retries = _retries_between(reader, first, last)
     if retries is None:
         return _UNKNOWN
@@ -66,17 +86,23 @@ def _reason_between(reader: Reader, first: RunState, last: RunState, call: _Call
         if reason is not None:
             return reason
         work = _work_since(reader, retry, 0, call.position)
-        own_events = dropwhile(lambda event: event.type != "run.claimed", work)  # the others are copies
+        # The events before the first claim are copies that the retry has inherited.
+        own_events = dropwhile(lambda event: event.type != "run.claimed", work)
         reason = _reason_in(list(own_events), call)
-    if reason is None and first.is_final:  # until then, its parent waits for it
+    if reason is None and first.is_final:  # A parent waits until its child has ended.
         return _reason_in_parents(reader, first, last, call.at)
     return reason
 
 
 def _reason_in_parents(reader: Reader, first: RunState, last: RunState, saved_at: str) -> str | None:
+    """Return a reason to start over from the code that awaited the run `first`; None if there is none.
+
+    The search continues in the parent's journal, where the child run takes the place of the step.
+    """
     child: RunState | None = first
     while child is not None and child.parent is None:
-        child = _source_of(reader, child)  # a retry by hand has no parent, but that of its source may continue it
+        # A manual retry has no parent, but the parent of the run that it retries may continue it.
+        child = _source_of(reader, child)
     if child is None or child.parent is None:
         return None
     parent = reader.load(child.parent)
@@ -84,20 +110,27 @@ def _reason_in_parents(reader: Reader, first: RunState, last: RunState, saved_at
         return _UNKNOWN
     work = _work_since(reader, parent, 0, child.position or "")
     events = list(dropwhile(lambda event: not _starts(event, child), work))
-    newest = last_successor(reader.find, parent.id) if last.parent is None else reader.load(last.parent)
-    if not events or newest is None:
+    # Search the parent's retries up to the one that awaits `last`, or all of them if `last` has no parent.
+    last_parent = last_successor(reader.find, parent.id) if last.parent is None else reader.load(last.parent)
+    if not events or last_parent is None:
         return _UNKNOWN
     started = events[0]
-    return _reason_between(reader, parent, newest, _Call(started.position or "", started.name or "", saved_at), events)
+    return _reason_between(
+        reader, parent, last_parent, _Call(started.position or "", started.name or "", saved_at), events
+    )
 
 
 def _starts(event: Event, child: RunState) -> bool:
+    """Return whether an event in a parent's journal is the start of this child run."""
     is_at_position = event.type == "child.started" and event.position == child.position
     return is_at_position and decode(event.value)["runId"] == child.id
 
 
 def _retries_between(reader: Reader, first: RunState, last: RunState) -> list[RunState] | None:
-    """Return the runs after the first up to the last, oldest first; None if the last does not descend from it."""
+    """Return the retries after `first`, up to and including `last`, oldest first.
+
+    None means that `last` does not descend from `first`, or that a run in between was deleted.
+    """
     retries: list[RunState] = []
     run: RunState | None = last
     while run is not None and run.key != first.key:
@@ -107,29 +140,41 @@ def _retries_between(reader: Reader, first: RunState, last: RunState) -> list[Ru
 
 
 def _source_of(reader: Reader, run: RunState) -> RunState | None:
+    """Return the run of which `run` is a retry or fork; None if there is none, or it was deleted."""
     source = None if run.origin is None else reader.find(decode(run.origin)["runId"])
-    # A later start with the same idempotency key takes the id of a deleted run.
+    # A later start with the same idempotency key takes the id of a deleted run, so a true source must be older.
     return source if source is not None and source.key < run.key else None
 
 
-def _work_since(reader: Reader, run: RunState, event: int, position: str) -> list[Event]:
-    return list(map(event_of_row, reader.rows(*work_query(run.key, event, position))))
+def _work_since(reader: Reader, run: RunState, after_event: int, position: str) -> list[Event]:
+    """Return the events of a run after the number `after_event` that may concern the call at `position`."""
+    return list(map(event_of_row, reader.rows(*work_query(run.key, after_event, position))))
 
 
-def work_query(run: int, event: int, position: str) -> Need:
-    """Return the query for the later events of a run that may concern the call at a position."""
-    # Each failed item of a large map would read the records of all others. The highest branch is in the widest group.
+def work_query(run_key: int, after_event: int, position: str) -> Need:
+    """Return the query for a run's events after the number `after_event` that may concern the call at `position`.
+
+    The query skips the parallel branches of one group around the call. For ``3.250.1``, it excludes the positions that
+    match ``3.%`` unless they match ``3.250.%``.
+    """
+    # Without that filter, each failed item of a large map would read the records of all others. The group in which the
+    # call has the highest branch number is taken as the widest.
     numbers = position.split(".")
-    places = [place for place in range(1, len(numbers), 2) if int(numbers[place]) < HOSTED]
-    place = max(places, key=lambda place: int(numbers[place]), default=None)
-    patterns = ("", "") if place is None else (".".join([*numbers[:end], "%"]) for end in (place, place + 1))
-    return "work_since", (run, event, *patterns)
+    branch_indexes = [index for index in range(1, len(numbers), 2) if int(numbers[index]) < HOSTED]
+    widest_index = max(branch_indexes, key=lambda index: int(numbers[index]), default=None)
+    patterns = (
+        ("", "")
+        if widest_index is None
+        else (".".join([*numbers[:end], "%"]) for end in (widest_index, widest_index + 1))
+    )
+    return "work_since", (run_key, after_event, *patterns)
 
 
 # ------------------------------------------------------------- within one journal
 
 
 def _reason_in(events: Sequence[Event], call: _Call) -> str | None:
+    """Return a reason why these events of one journal invalidate the checkpoint of `call`; None if there is none."""
     for event in events:
         for other in _executed_by(event, call):
             if _follows(other, call):
@@ -137,18 +182,23 @@ def _reason_in(events: Sequence[Event], call: _Call) -> str | None:
         if event.type == ROLLING_BACK and call.position.startswith(f"{group_of(event.position or '')}."):
             return "its saga has rolled back since"
         if (event.type, event.position) == ("step.completed", call.position):
-            return "it has completed since"  # on a worker of an earlier release, which deletes no checkpoint
+            # A worker of an earlier release has completed the step, and such workers delete no checkpoints.
+            return "it has completed since"
     if _may_hide_cleanup(events, call):
         return "the code that followed was cut off, and may have undone its work"
     return None
 
 
 def _may_hide_cleanup(events: Iterable[Event], call: _Call) -> bool:
-    """Return whether the code after a call was cut off. Its steps have no record in their first moments."""
+    """Return whether the code after a call was cut off, so that a cleanup step may have run without a record.
+
+    A step leaves no record in its first moments. So this is the case if the worker died after the call had ended or a
+    cancel was delivered, or if a cancel ended the run before its code had finished.
+    """
     has_outcome = has_cancel = is_graceful = False
     for event in events:
         if event.type in SETTING_ASIDE:
-            has_outcome = False  # the next attempt makes the call again
+            has_outcome = False  # The next attempt makes the call again.
         has_outcome = has_outcome or _is_outcome_of(event, call)
         has_cancel = has_cancel or event.type == CANCEL
         is_graceful = is_graceful or has_cancel or event.type == "run.cancelling"
@@ -166,13 +216,17 @@ def _is_outcome_of(event: Event, call: _Call) -> bool:
 
 
 def _executed_by(event: Event, call: _Call) -> Iterator[_Call]:
-    """Yield the steps and child runs of which an event says that they were executed."""
+    """Yield the steps and child runs that an event shows to have executed, and not merely been reused.
+
+    `call` is the call with the checkpoint. A late result counts only if its step comes after `call` in the code.
+    """
+    # An outcome without a start time was reused.
     is_reused = event.type in COMPLETIONS and event.started_at is None
     began_at = to_iso(event.started_at or event.at)
     if event.type == STEPS_RUNNING:
         yield from (_Call(step["key"], step["name"], step["startedAt"]) for step in decode(event.value)["steps"])
     elif event.type == LATE:
-        # An earlier step that has timed out may end at any time.
+        # A step that came before the call and timed out may end at any time. The field "key" has its position.
         late = behind([decode(event.value)["key"]], [call.position])
         yield from (_Call(position, event.name or "", began_at) for position in late)
     elif (event.type.startswith("step.") or event.type == "child.started") and not is_reused:
@@ -180,10 +234,14 @@ def _executed_by(event: Event, call: _Call) -> Iterator[_Call]:
 
 
 def _follows(other: _Call, call: _Call) -> bool:
-    """Return whether a call that was recorded after the checkpoint belongs to the same line of code."""
+    """Return whether `other`, which was recorded after the checkpoint, came after `call` in the same flow.
+
+    Another try of the call itself does not count, and neither does a call in a parallel branch.
+    """
     is_same = (other.position, other.name) == (call.position, call.name)
     if is_same or is_beside(other.position, call.position):
         return False
+    # Within one `ctx.host`, positions have no order, so the times decide.
     host = host_of(call.position)
     has_no_order = bool(host) and host == host_of(other.position)
     return other.at >= call.at if has_no_order else True

@@ -1,4 +1,9 @@
-"""The types of the events that a replay reads, and the names and fields in them that have a meaning of their own."""
+"""The types of the journal events that a replay reads, and the names and fields in them with a special meaning.
+
+The sets group the event types by what they mean to a replay; `_runtime/replay/reader.py` handles each group. All these
+strings are stored in existing databases, so none may change. An *accept* is a person's decision that a run may continue
+although its code differs from the journal.
+"""
 
 from __future__ import annotations
 
@@ -9,58 +14,72 @@ from osprotocol._values.json import decode
 from osprotocol.errors import CorruptDatabaseError
 
 POSTPONED = "step.postponed"
-"""Follows the start record of a step that did not begin after all. Older workers ignore it, and ask a person."""
+"""Follows the start event of a step that did not begin after all. Older workers ignore it, and ask a person."""
 BEGINNINGS = frozenset(
     ("step.started", POSTPONED, "step.retrying", "sleep.started", "request.opened", "request.reused", "child.started")
 )
+"""The events which say that an operation has begun and has no outcome yet."""
 COMPLETIONS = frozenset(
     ("step.completed", "step.failed", "sleep.completed", "request.completed", "child.completed", "value.recorded")
 )
+"""The events that record the outcome of an operation, whether a success or a failure."""
 SAGA_FACTS = frozenset((saga_records.STARTED, saga_records.UNDO_REGISTERED, saga_records.COMPLETED))
-"""The records of a saga that code passes at once."""
+"""The events of a saga that replayed code passes at once, without waiting for their turn."""
 SAGA_OUTCOMES = frozenset((saga_records.ROLLING_BACK, saga_records.ROLLED_BACK))
-"""Those that are delivered in their turn."""
+"""The events of a saga that are delivered in journal order, like the outcomes of operations."""
 CANCEL = "cancel.delivered"
+"""Records where the code received the run's cancel. `History.order` has this text in place of a position."""
 ACCEPTED = "record.accepted"
+"""Records an accept."""
 PATCH = "patch.taken"
+"""Records that `ctx.patched` returned True, or stores a marker; see `markers.py`."""
 NEAR_LIMIT = "run.near-limit"
+"""Records that the journal is close to the limit on its length."""
 MISMATCHED = "run.mismatched"
+"""Records that a version of the code did not match the journal."""
 LATE = "attempt.late-result"
+"""Records how a step ended after the run had stopped waiting for it, for example after a timeout."""
 TIMER_SHIFTS = frozenset(("run.paused", "run.pause-settled", "run.resumed", DELAY_SKIPPED))
+"""The events that move the deadlines of a run's timers."""
 THREADS = frozenset((saga_records.THREAD_ABANDONED, saga_records.THREAD_ENDED))
+"""The events that track a thread which still executes an abandoned step."""
 ANSWERS = frozenset(("request.closed", "child.ended", "child.held"))
+"""The events that report on a request or child run from outside, before the code has received the outcome."""
 SETTING_ASIDE = frozenset(("run.retrying", "run.offered"))
+"""The events with which a retry or fork takes records from their positions; see `set_aside_by`."""
 
 RENAME = "osprotocol rename"
-"""The name under which a person accepts that a renamed field takes its default, anywhere in the run."""
+"""The name of an accept that lets a renamed field take its default, anywhere in the run."""
 CRASH = "osprotocol crash"
-"""The name under which a person accepts changed code after a crash."""
+"""The name of an accept that lets changed code continue after a crash."""
 SKIPPED_ANSWER = "osprotocol skipped answer"
-"""The name under which a person accepts that an agent's step continues without its answer."""
+"""The name of an accept that lets an agent's step continue without its answer."""
 STOPPED_TURN = "<stopped>."
-"""Begins the names of the steps that store what a cancelled agent has done. They undo nothing."""
+"""The prefix in the names of the steps that store what a cancelled agent has done. Such steps undo nothing."""
 
 KEY = "idempotencyKey"
-"""The field in which a step's start or failure has its idempotency key, if that is not derived from its position."""
+"""The field of a step's start or failure that has its idempotency key, unless the key derives from the position."""
 RECEIPT_MARK = "#"
 """Precedes the random part in the idempotency key of a transactional step."""
 RUN = "failedIn"
-"""The field in which an inherited failure has the id of the run in which it happened. Its text names that run."""
+"""The field of an inherited failure that has the id of the run in which it happened. The error's text names that
+run."""
 
 
 def set_aside_by(event: Event) -> tuple[list[str], list[str] | None]:
-    """Return the positions that a retry or fork forgets, and those whose outcomes it may reuse.
+    """Return the positions that the event of a retry or fork lists as forgotten, and those it lists as offered.
 
-    Version 0.1 did not record the second list: it reused only people's answers.
+    Forgotten operations are executed again, and the outcomes of offered ones may be reused. The second list is None for
+    an event of version 0.1, which did not record it and reused only people's answers.
 
     Raises:
-        CorruptDatabaseError: the record does not say.
+        CorruptDatabaseError: the first list is missing, or either is not a list of strings.
     """
-    data = decode(event.value)
-    lists = (data.get("forgotten"), data.get("offered", [])) if isinstance(data, dict) else (None,)
+    fields = decode(event.value)
+    lists = (fields.get("forgotten"), fields.get("offered", [])) if isinstance(fields, dict) else (None,)
     if not all(map(_is_list_of_texts, lists)):
         raise CorruptDatabaseError("journal", f"record {event.number} has no list of forgotten records")
-    return data["forgotten"], data.get("offered")
+    return fields["forgotten"], fields.get("offered")
 
 
 def _is_list_of_texts(value: object) -> bool:

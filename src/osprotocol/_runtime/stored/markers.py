@@ -1,9 +1,14 @@
-"""Markers: facts of our own that the journal stores at a position, perhaps with a value, and their codec.
+"""Markers: facts that the runtime itself stores in the journal, each at a position and perhaps with a JSON value.
 
-They are `patch.taken` events, because older processes copy those into a retry and would drop a new type of event.
-Their names have a space, which those of users' patches cannot have.
+A marker is stored as a ``patch.taken`` event, because older processes copy those into a retry and would drop a new type
+of event. Its class and fields are encoded in the event's name, which has a space, as the names of users' patches
+cannot. The names are in existing databases, so they must not change.
 
-To add one, write its class, and add it to `Marker` and `parse_marker`. Record it with `Journal.mark`.
+In the classes below, "here" is the marker's position. A *stopped* branch is one that its group has told to end, as when
+it loses a race. *Hosted* code runs in a `ctx.host`.
+
+To add a marker, write its class, and add it to `Marker` and to `parse_marker` (or, without fields, to
+`_WITHOUT_FIELDS`). Record it with `Journal.mark`, and find it in `History.markers`.
 """
 
 from __future__ import annotations
@@ -16,7 +21,7 @@ from osprotocol._runtime.stored.fingerprints import IdenticalCall, format_identi
 from osprotocol._values.json import decode, encode
 
 WHOLE_RUN = "1"
-"""The position of the markers that are about no single operation."""
+"""The position of the markers that concern the whole run instead of one operation."""
 _PREFIX = "osprotocol "
 
 
@@ -36,35 +41,47 @@ class FinishingStep:
 
 @dataclass(frozen=True)
 class ResolvedClauses:
-    """A branch was stopped here, inside `except` clauses whose classes mean something else than their spelling."""
+    """A branch was stopped here, and its ``except`` clauses count by the classes that their names resolve to.
+
+    Releases up to 0.5.0 went by the spelling of the names. The marker is stored only where that makes a difference.
+    """
 
     name: ClassVar[str] = "osprotocol resolved"
 
 
 @dataclass(frozen=True)
 class CountedGeneratedValues:
-    """The run's random values derive from a counter, and not from their positions."""
+    """The run's generated values derive from a counter, and not from their positions as up to 0.2.0.
+
+    The stored name calls generated values "draws".
+    """
 
     name: ClassVar[str] = "osprotocol draws"
 
 
 @dataclass(frozen=True)
 class UnreadAnswer:
-    """A branch was stopped before it got the answer that is recorded here."""
+    """A branch was stopped before it received the answer that is recorded here."""
 
     name: ClassVar[str] = "osprotocol unread"
 
 
 @dataclass(frozen=True)
 class QuestionedRejection:
-    """The code has not read the rejection here, and an operator was asked. Its value has the ``requestId``."""
+    """The code did not read that the approval here was rejected, so an operator was asked.
+
+    The marker's value has the ``requestId`` of that question.
+    """
 
     name: ClassVar[str] = "osprotocol rejection"
 
 
 @dataclass(frozen=True)
 class FirstStep:
-    """The first step of a run with an expiry had to wait. Its value tells the next worker whether that has begun."""
+    """The first step of a run with an expiry had to wait.
+
+    The marker's value, `WAITS` or `BEGUN`, lets the next worker know whether that step has begun.
+    """
 
     name: ClassVar[str] = "osprotocol first step"
     WAITS: ClassVar[str] = '"waits"'
@@ -73,7 +90,10 @@ class FirstStep:
 
 @dataclass(frozen=True)
 class SavesCheckpoints:
-    """A step of this name has stored a checkpoint, so its calls look for one. The value is the epoch of that claim."""
+    """A step with the name `step` has stored a checkpoint, so its calls look for one.
+
+    The marker's value is the epoch of the claim that stored the checkpoint.
+    """
 
     step: str
 
@@ -84,7 +104,7 @@ class SavesCheckpoints:
 
 @dataclass(frozen=True)
 class DeclinedPatch:
-    """`ctx.patched` answered False here, although the run had not passed this position."""
+    """`ctx.patched` returned False here, although the run had not yet passed this position."""
 
     patch: str
 
@@ -95,7 +115,7 @@ class DeclinedPatch:
 
 @dataclass(frozen=True)
 class OldCode:
-    """A patch stays false here, after a crash or a rehearsal."""
+    """A patch stays false here, because a crashed worker may have run the old code or a replay check confirmed it."""
 
     patch: str
 
@@ -106,7 +126,11 @@ class OldCode:
 
 @dataclass(frozen=True)
 class HostedJob:
-    """A job without a key has begun in the `ctx.host` here. The keys of its steps depend on its label."""
+    """A job without a key has begun in the `ctx.host` here.
+
+    The idempotency keys of the job's steps depend on the label in `identical_call`, so later passes must give it the
+    same label.
+    """
 
     identical_call: IdenticalCall
 
@@ -117,7 +141,7 @@ class HostedJob:
 
 @dataclass(frozen=True)
 class Swap:
-    """This hosted position is swapped with an `other`. Swaps apply in the order of their `number`."""
+    """The hosted position here is swapped with the position `other`. Swaps apply in the order of their `number`."""
 
     number: int
     other: str
@@ -129,7 +153,10 @@ class Swap:
 
 @dataclass(frozen=True)
 class AdapterPath:
-    """An adapter may differ from release 0.2.0 at the place with this digest."""
+    """An agent adapter may behave differently from release 0.2.0 at the point in its code that `digest` identifies.
+
+    The marker lets every later pass over a run of that release make the same choice.
+    """
 
     digest: str
 
@@ -140,7 +167,10 @@ class AdapterPath:
 
 @dataclass(frozen=True)
 class Verdict:
-    """Its value is the rule that a tool call got from `consent`, or in 0.3.0. `number` counts equal calls."""
+    """The marker's value is the rule that a tool call got from `consent`, or any rule that release 0.3.0 applied.
+
+    `digest` identifies the call, and `number` counts equal calls.
+    """
 
     digest: str
     number: int
@@ -152,7 +182,10 @@ class Verdict:
 
 @dataclass(frozen=True)
 class ToolCall:
-    """Its value is the record of a tool call, or a piece of Claude's transcript. `number` counts equal calls."""
+    """The marker's value is the record of an agent's tool call, or a piece of Claude's transcript.
+
+    `digest` identifies the call, and `number` counts equal calls.
+    """
 
     digest: str
     number: int | None = None
@@ -165,7 +198,10 @@ class ToolCall:
 
 @dataclass(frozen=True)
 class DiscardedSaga:
-    """A retry has discarded the saga here, whose body had this `branch`."""
+    """A retry has dropped the records of the saga here, whose body had the number `branch`.
+
+    A saga that begins later gets a higher branch number, and so new idempotency keys.
+    """
 
     branch: int
 
@@ -176,7 +212,10 @@ class DiscardedSaga:
 
 @dataclass(frozen=True)
 class OfferedSaga:
-    """A retry may reuse the completed saga here, whose body had this `branch`. Its value lists its undos."""
+    """A retry may reuse the results of the completed saga here, whose body had the number `branch`.
+
+    The marker's value lists the saga's undos. If one of them runs, the results are no longer reusable.
+    """
 
     branch: int
 
@@ -187,19 +226,29 @@ class OfferedSaga:
 
 @dataclass(frozen=True)
 class AbandonedSaga:
-    """The saga here has finished its rollback without its code, which a deploy had changed. The attempt then fails."""
+    """The saga here has finished its rollback without its code, because a deploy had changed that code.
+
+    The attempt then fails.
+    """
 
     name: ClassVar[str] = "osprotocol abandoned"
 
 
 @dataclass(frozen=True)
 class UndoneCall:
-    """A discarded saga had a call here that may not be safe to repeat. Its value has the `Facts`."""
+    """A discarded saga had a call here that may not be safe to repeat. The marker's value has its `Facts`."""
 
     name: ClassVar[str] = "osprotocol undone"
 
     class Facts(NamedTuple):
-        """Which call it was. If `nested`, the run that it has started may have executed an at-most-once step."""
+        """Identifies the discarded call. The fields are stored as JSON under these names.
+
+        Attributes:
+            kind: ``step`` or ``child``.
+            name: the name of the step or workflow.
+            arguments: the digest of the call's arguments.
+            nested: whether the run that the call has started may have executed an at-most-once step.
+        """
 
         kind: str
         name: str
@@ -208,6 +257,7 @@ class UndoneCall:
 
         @property
         def text(self) -> str:
+            """The JSON for the marker's value, which `parse` reads."""
             return encode(self._asdict())
 
         @classmethod
@@ -218,7 +268,7 @@ class UndoneCall:
 
 @dataclass(frozen=True)
 class RepeatedCall:
-    """The call here repeats the `UndoneCall` at an `earlier` position, so no other call is taken for that."""
+    """The call here repeats the `UndoneCall` at the position `earlier`, so no other call is suspected of that."""
 
     earlier: str
 
@@ -264,22 +314,22 @@ _BY_NAME = {marker.name: marker for marker in _WITHOUT_FIELDS}
 
 
 def is_marker(name: str) -> bool:
-    """Return whether a `patch.taken` event with this name is ours, even if only a later release knows it."""
+    """Return whether a ``patch.taken`` event with this name is a marker, even one that only a later release knows."""
     return name.startswith(_PREFIX)
 
 
 def announces_checkpoints(type: str, name: str | None) -> bool:
-    """Return whether an event says that a step has stored a checkpoint. A chapter without one has none."""
+    """Return whether an event is a `SavesCheckpoints` marker. A chapter without such a marker has no checkpoints."""
     return type == PATCH and isinstance(parse_marker(name or ""), SavesCheckpoints)
 
 
 def is_tool_call(name: str) -> bool:
-    """Return whether a name is that of a `ToolCall`, even in a form that only a later release knows."""
+    """Return whether a name is that of a `ToolCall` marker, even in a form that only a later release knows."""
     return name.startswith("osprotocol call")
 
 
 def parse_marker(name: str) -> Marker | None:
-    """Return the marker with a name; None for a user's patch, and for a marker that this release does not know."""
+    """Return the marker with this stored name; None for a user's patch or a marker that this release does not know."""
     if not is_marker(name):
         return None
     match name.removeprefix(_PREFIX).split(" "):
