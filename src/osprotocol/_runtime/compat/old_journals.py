@@ -64,7 +64,10 @@ def is_answer_passed(history: History, request: Recorded) -> bool:
 
 
 def old_hosts(history: History) -> dict[str, bool]:
-    """Return, for each outermost `ctx.host` that has steps, whether a release up to 62416b8 recorded one of them."""
+    """Return whether late 0.1 (62416b8) or an earlier release recorded a step in each `ctx.host`.
+
+    The result has the position of each outermost host that has steps.
+    """
     has_old_step_by_host: dict[str, bool] = {}
     for record in (*history.recorded.values(), *history.reusable, *history.undone):
         host = host_of(record.position)

@@ -310,7 +310,7 @@ class History:
         self.crashes = ()
 
     def replace(self, position: str) -> None:
-        """Prepare for another operation to take `position`. The caller overwrites the record.
+        """Prepare for another operation to take `position`. The old record stays in `recorded`.
 
         A step that was there is added to `undone`, so that it keeps its idempotency key if the code calls it elsewhere.
         """
@@ -333,7 +333,7 @@ class History:
             offered: the positions of the operations whose outcomes may be reused. None means that version 0.1 recorded
                 the retry; it had no such list, and reused the answers among the `forgotten` operations.
         """
-        # The code may not get to the steps that were running after a forgotten operation again.
+        # Drop the interrupted steps that came after a forgotten operation, since the retry may take another path.
         if self.interrupted:
             for position in behind(self.interrupted, forgotten):
                 del self.interrupted[position]

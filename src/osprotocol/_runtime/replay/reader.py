@@ -378,7 +378,7 @@ class JournalReader:
         self._history.mismatched_codes |= {fields["code"], fields.get("inputCode", fields["code"])}
 
     def _end_mismatch(self) -> None:
-        """Note that the run has got past the point at which it had stopped."""
+        """Clear the mismatched code versions and unused accepts, since the run has continued."""
         self._history.mismatched_codes = _NO_CODES
         self._history.accepts = self._history.accepts._replace(unused={})
 

@@ -312,7 +312,7 @@ class Recorded:
         return (self.name, self.digest) == (other.name, other.digest)
 
     def gives_way_to(self, newer: Recorded) -> bool:
-        """Return whether a newer record at its position is of a call with which changed code has replaced it."""
+        """Return whether this operation is tentative, and a `newer` record of another call has replaced it."""
         return self.is_tentative and not self.is_same_call(newer)
 
     @property
@@ -440,7 +440,7 @@ class ReusableRecords:
         return self._under("step", name, digest)
 
     def with_arguments(self, name: str, arguments_digest: str, kind: str = "step") -> Iterable[Recorded]:
-        """Return the calls whose arguments have this digest, whatever else differs."""
+        """Return the calls with this name and this `Fingerprint.arguments`, whatever else differs."""
         return self._under(kind, name, "arguments", arguments_digest)
 
     def with_other_parts(self, name: str, fingerprint: Fingerprint) -> Iterator[Recorded]:
