@@ -69,8 +69,8 @@ def calls_in(event: Event, code: str | None) -> Iterator[Recorded]:
 class Crash(NamedTuple):
     """A claim that was lost while its code executed, so that steps may have begun without leaving a record.
 
-    Changed code must not continue past the last record unless a person or a patch allows it. The crash stops counting once
-    the code receives an outcome that came after it. The lists and the set are changed in place as later events are
+    Changed code must not continue past the last record unless a person or a patch allows it. The crash stops counting
+    once the code receives an outcome that came after it. The lists and the set are changed in place as later events are
     read.
 
     Attributes:
