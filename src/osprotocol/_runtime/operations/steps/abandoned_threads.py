@@ -1,6 +1,9 @@
-"""Tells the runs with an open `ctx.saga` of a thread that outlasts its step, since their undos have to wait for it.
+"""Notifies the runs that are inside `ctx.saga` of a thread that outlasts its step.
 
-Only this process knows when it ends, and those runs may be parked or in other workers by then.
+Python cannot stop a thread, so a step that is cancelled or times out *abandons* it. A saga's undos (its compensating
+steps) have to wait for that thread, or it could have its effect after they have run. Only this process knows when the
+thread ends, and by then the runs may be parked or on other workers. So the start and the end are written to their
+journals.
 """
 
 from __future__ import annotations
@@ -17,42 +20,52 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
 
 _NO_TRY = 0
+"""Stands for the number of the try in the id of a "thread" that is really the asyncio task of a branch."""
 
 
 def report_running_steps(attempt: Attempt) -> None:
-    """Before an attempt times out, report its steps as if they were threads. Async code may be slow to stop too."""
+    """Report all running steps of an attempt that times out as abandoned, since async code may be slow to stop too."""
     for task, branch in attempt.scheduler.branches.items():
         if branch.step is not None:
             report_thread(attempt, branch.step, _NO_TRY, task)
 
 
 def report_thread(attempt: Attempt, step: StepRef, try_number: int, ended: asyncio.Future[Any]) -> None:
-    """Note the thread and its end in the step's own run and in those above it, if they have an open block."""
+    """Journal an abandoned thread, and later its end, in the step's run and in its ancestors, if they are in a saga.
+
+    Args:
+        attempt: the attempt that has executed the step.
+        step: the step's name and position.
+        try_number: the number of the try, which makes the thread's id unique.
+        ended: a future that is done when the thread has ended.
+    """
     claim = attempt.claim
     name, step_position = step
     if attempt.sagas is None and claim.state.parent is None:
         return
-    thread = f"{claim.id}:{step_position}:{claim.epoch}:{try_number}"
-    value = encode({"thread": thread, "step": name, "worker": attempt.worker.key})
-    told: dict[int, str | None] = {}
+    thread_id = f"{claim.id}:{step_position}:{claim.epoch}:{try_number}"
+    value = encode({"thread": thread_id, "step": name, "worker": attempt.worker.key})
+    position_by_notified_run: dict[int, str | None] = {}
 
     def note_start(transaction: Transaction) -> None:
         state = transaction.state(claim.key)
         position: str | None = step_position
         for run in (state, *ancestors(state, transaction.state_if_any)):
             if run.saga is not None and not run.is_final:
-                told[run.key] = position
+                position_by_notified_run[run.key] = position
                 transaction.apply(run.key, c.Note(THREAD_ABANDONED, value, None, position))
+            # For the parent, the work is at the position at which it has started this child run.
             position = run.position
 
     def note_end(transaction: Transaction) -> None:
-        for key, position in told.items():
-            run = transaction.state_if_any(key)
+        for run_key, position in position_by_notified_run.items():
+            run = transaction.state_if_any(run_key)
             if run is not None and not run.is_final:
-                transaction.apply(key, c.Note(THREAD_ENDED, value, None, position))
-                transaction.apply(key, c.WakeRollback())
+                transaction.apply(run_key, c.Note(THREAD_ENDED, value, None, position))
+                transaction.apply(run_key, c.WakeRollback())
 
     writer = attempt.worker.writer
+    # An attempt whose claim is over can no longer write through its own buffer.
     if claim.is_over:
         writer.put_quietly(note_start)
     else:

@@ -1,4 +1,12 @@
-"""One call of `ctx.step`: its records, and what its tries execute."""
+"""`StepCall`: the state of one call of `ctx.step`, which all tries of the step share.
+
+The base class `DescribedStep` has the call's position, arguments and *digest*, the text by which a later pass
+recognizes the call. This subclass adds what executing the call needs: its journal entries, its idempotency key, its
+checkpoints, and the arguments for each try. `UndoCall` and `PlainTaskCall` override parts of it.
+
+A call that is not replayed goes through `prepare_records`, `label`, `watch_arguments`, then `arguments_for_try` for
+each try, and finally `end_execution`.
+"""
 
 from __future__ import annotations
 
@@ -23,15 +31,15 @@ from osprotocol.workflow import StepDefinition
 
 
 class StepCall(DescribedStep):
-    """One call of `ctx.step`.
+    """One call of `ctx.step`. Creating it takes the branch's next position.
 
     Attributes:
-        key: its idempotency key, if that is not derived from its position.
-        title: the title that people see, if its function declares one.
-        bookmarks: of its iterators, if it may be tried again.
-        remark: a note to append to the message of its failure.
-        checkpoints: None until it has loaded or saved one.
-        is_unstarted: it runs at most once, and was stopped before its function was called.
+        key: the idempotency key; None if that is derived from the position, as it usually is.
+        title: the title that people see; None unless the step declares one.
+        bookmarks: the read positions of the step's iterators; None if it has no iterators or no retries.
+        remark: why the step is not tried again, which is appended to the message of its failure; usually None.
+        checkpoints: None until the step has loaded or saved a checkpoint.
+        is_unstarted: the step runs at most once, and was stopped before its function was called.
     """
 
     __slots__ = ("attempt", "bookmarks", "branch", "checkpoints", "is_unstarted", "key", "remark", "title")
@@ -47,7 +55,8 @@ class StepCall(DescribedStep):
         self.is_unstarted = False
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
-        """Return one of its records."""
+        """Return a journal entry for this call, with an event type such as ``step.completed`` and a JSON value."""
+        # The stored digest also says how the call was made. Most calls have only the names of their arguments to add.
         lost_race = self.branch.group is not None and self.branch.is_beaten
         if self.branch.identical_calls or lost_race or self.caller.generated_values is not None:
             identical_calls = tuple(map(operator.call, self.branch.identical_calls))
@@ -59,7 +68,7 @@ class StepCall(DescribedStep):
         return c.Entry(type, self.position, self.name, digest, started_at, value, None, self.title)
 
     def result_entry(self, data: bytes, started_at: int | None = None) -> c.Entry:
-        """Return the record of a result. A large one is committed off the event loop."""
+        """Return the ``step.completed`` entry for an encoded result. A large result is committed off the event loop."""
         write_buffer = self.attempt.write_buffer
         if has_metadata(data):
             write_buffer.require_format_of(data)
@@ -67,17 +76,27 @@ class StepCall(DescribedStep):
         return self.entry("step.completed", text, started_at)
 
     def prepare_records(self, begun: Recorded | None) -> None:
-        """Give a call that is not replayed its digest. `begun` is its record at this position."""
+        """Compute the full digest of a call that is not replayed, and copy its arguments.
+
+        `begun` is the unfinished record at the call's position; None if there is no record.
+        """
+        # An earlier attempt may have passed the same arguments in another way, such as by keyword.
         if begun is None and self.attempt.history.has_leftovers:
             self.respell()
         self.complete()
+        # Workers of release 0.2.0 compute another digest for some calls, and must not replay a run that records the
+        # newer one. A step that has already begun keeps the digest of its record.
         keeps_digest = begun is not None and not begun.is_interrupted
         is_new_to_old_workers = self.identity is not None and self.identity.has_legacy_digest
         if is_new_to_old_workers and not keeps_digest:
             self.attempt.write_buffer.require_format(STABLE_REPLAY)
 
     def label(self, recorded: Recorded | None) -> None:
-        """Set the key, digest and title for its records. A step that was begun before keeps its own."""
+        """Set the idempotency key, digest and title for the call's records.
+
+        A step that was begun before keeps the values of `recorded`, its unfinished record, so that the services which
+        it calls see the same key again.
+        """
         history, definition = self.attempt.history, self.definition
         may_have_other_key = recorded is not None or history.displaced or history.markers.discarded
         if may_have_other_key:
@@ -89,11 +108,12 @@ class StepCall(DescribedStep):
             self.title = recorded_title or titled(definition.title, definition.function, *self.original_arguments)
 
     def _take_key(self, recorded: Recorded | None) -> None:
-        root = self.attempt.claim.state.root_of_steps
-        key, kept = self.attempt.matcher.take_key(self, recorded, root)
-        if kept is not None and kept.digest != self.digest:
-            self.digest, self.names = kept.digest, kept.details.names
-        self.key = None if key == f"{root}:{self.position}" else key
+        """Take over the key that this call had before, or choose a new key if another step has used this position's."""
+        key_prefix = self.attempt.claim.state.root_of_steps
+        key, earlier_record = self.attempt.matcher.take_key(self, recorded, key_prefix)
+        if earlier_record is not None and earlier_record.digest != self.digest:
+            self.digest, self.names = earlier_record.digest, earlier_record.details.names
+        self.key = None if key == f"{key_prefix}:{self.position}" else key
 
     def _warn_of_other_arguments(self, interrupted: Recorded) -> None:
         if self.differing(interrupted) and not self.ignores_changes(interrupted):
@@ -101,10 +121,15 @@ class StepCall(DescribedStep):
             self.attempt.claim.warn_once(f"{text}; the code is not deterministic, as when it loops over a set")
 
     def watch_arguments(self) -> Originals | None:
-        """Before the first try, note its iterators, and return what it receives without a copy."""
+        """Before the first try, register the step's iterators, and take a snapshot of the objects that it could change.
+
+        Returns:
+            The snapshot, for `end_execution`. None if the step gets only copies, or if workflow code in another branch
+            may change the same objects meanwhile.
+        """
         if self.identity is None:
-            return None  # it has only numbers and texts
-        identity, self.identity = self.identity, None  # most no longer need it
+            return None  # a plain function whose arguments are only numbers and strings
+        identity, self.identity = self.identity, None  # most calls do not need it again
         if iterators_of(identity):
             register_iterators(self.attempt, self.name, self.position, identity)
             self.bookmarks = None if self.definition.options.retry is None else Bookmarks(identity)
@@ -112,13 +137,16 @@ class StepCall(DescribedStep):
         return Originals(identity) if is_watched and not self.branch.has_code_beside else None
 
     def arguments_for_try(self) -> CallArguments:
-        """Return arguments that the function may change, without a retry seeing that."""
+        """Return the arguments for one try. If the step has retries, they are new copies, which the try may change."""
         if self.copies is None:
             return self.arguments.args, self.arguments.kwargs
         return self.copies if self.definition.options.retry is None else copied(*self.copies)
 
     def end_execution(self, originals: Originals | None) -> None:
-        """After the last try, stop showing its failure on the run, and warn if it has changed those originals."""
+        """After the last try, stop showing the step as retrying, and warn if it has changed the workflow's objects.
+
+        `originals` is what `watch_arguments` has returned.
+        """
         attempt = self.attempt
         if attempt.write_buffer.retrying:
             attempt.write_buffer.set_retrying(self.position, None)
@@ -127,29 +155,30 @@ class StepCall(DescribedStep):
 
     @property
     def idempotency_key(self) -> str:
-        """Its `key`, or else the one that derives from its position."""
+        """The step's idempotency key: `key` if that is set, and otherwise the key that derives from the position."""
         return self.key or f"{self.attempt.claim.state.root_of_steps}:{self.position}"
 
     def begin_checkpoints(self, loaded: Mapping[str, str]) -> Checkpoints:
-        """Set `checkpoints`, and return it."""
+        """Create and return `checkpoints`, starting from the values that were loaded from the store."""
         self.checkpoints = Checkpoints(self.attempt.journal, checkpoint_owner(self, self.idempotency_key), loaded)
         return self.checkpoints
 
     def redefine(self, definition: StepDefinition, key: str | None = None) -> None:
-        """Execute a stand-in or a wrapper of its function, perhaps with another idempotency key."""
+        """Replace the definition to execute with a wrapper or a test's stand-in, and optionally the idempotency key."""
         self.definition, self.key = definition, key or self.key
 
     def time_limit_stopped(self) -> AbstractContextManager[None]:
-        """Return a block whose time does not count for a limit that spans all tries. Only an undo has one."""
+        """Return a context manager that pauses the time limit that spans all tries. Only an undo has such a limit."""
         return nullcontext()
 
     def mark_unstarted(self) -> None:
-        """Note that its function will not be called after all."""
+        """Note that the step's function will not be called after all, so that its failure does not rule out a retry."""
         self.is_unstarted = True
 
     def rewind(self, error: Exception) -> bool:
-        """Rewind its iterators for another try. If that is not possible, return False and set `remark`."""
+        """Rewind the step's iterators for another try. If that is not possible, set `remark` and return False."""
         if self.bookmarks is not None and not self.definition.options.process:  # a process reads its own copy
+            # The thread of a synchronous step keeps running after a timeout, and may still be reading.
             is_abandoned = isinstance(error, StepTimedOutError) and not self.definition.is_async
             self.remark = self.bookmarks.rewind(is_still_reading=is_abandoned)
         return self.remark is None

@@ -3,6 +3,9 @@
 A try is *cut off* if something interrupted its function, so that nobody knows how much of the work is done. The hard
 case is a function that returns after it was told to stop: its result may cover only half of the work.
 
+The *stop signal* is `current_step().cancelled`. A step is *withdrawn* if its caller no longer waits for it. *Hosted
+code* is the code inside `ctx.host`, such as an agent framework, and an *undo* is a step that compensates in a saga.
+
 `step_try.py` observes, this module decides, and `step_try.py` and `execute.py` act on the decision::
 
     the function returns ─────► ending_of ─► FINISHED
@@ -28,7 +31,7 @@ class FunctionExit(Enum):
     NOT_CALLED = auto()  # the try raised before the call, for example because its result type cannot be stored
     RETURNED = auto()
     RETURNED_LATE = auto()  # in a thread that the try had abandoned
-    RAISED = auto()  # any error but the following two
+    RAISED = auto()  # any error other than the following two
     RAISED_TIMEOUT = auto()  # `StepTimedOutError`
     CRASHED = auto()  # `StepCrashedError`: the step's process died
 

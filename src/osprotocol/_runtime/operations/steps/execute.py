@@ -1,4 +1,14 @@
-"""`ctx.step`: replays a step, reuses its outcome (`reuse.py`), or executes it in tries (`step_try.py`)."""
+"""The entry point of `ctx.step`, and the loop that tries a step until it finishes or fails for good.
+
+`execute_step` gets a step's outcome in the first of three ways that applies. It *replays* the outcome if the journal
+has one at the step's position. It *reuses* the outcome of the same call from an earlier attempt of the run
+(`reuse.py`). Or it *executes* the step in one or more *tries*, each of which is one call of the function
+(`step_try.py`). The workflow must not be able to tell these apart, so results and errors are always rebuilt from what
+is stored.
+
+A *branch* is one thread of execution in the workflow, such as a coroutine in `ctx.gather`. `Unwind` is the signal that
+removes a run from this worker's memory.
+"""
 
 from __future__ import annotations
 
@@ -52,30 +62,32 @@ from osprotocol.workflow import step_definition
 async def execute_step(
     attempt: Attempt, branch: Branch, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Any:
-    """Return the result of a step, or raise its failure: replay it, reuse it, or execute it."""
+    """Return the result of a step, or raise its failure, by replaying, reusing or executing the step."""
     call = _describe(attempt, branch, fn, args, kwargs)
     recorded = _claim_record(call)
+    # The code has ignored a rejected approval, so a person may have to confirm that this step should run.
     if attempt.diagnostics.unread_rejections:
         await pass_rejections(attempt, branch, call.description, is_new=recorded is None)
 
-    # Replay it: the journal has its outcome at this position.
+    # Replay the step if the journal has its outcome at this position.
     if recorded is not None and recorded.completed is not None:
         outcome = await replay_outcome(attempt, branch, call.position, recorded.completed)
         return _result_of(call, outcome, may_have_read=call.arguments.has_iterator or had_iterators(recorded))
 
-    # Reuse it: an earlier attempt has made the same call, or a person gives its outcome.
+    # Reuse an outcome if an earlier attempt has made the same call, or if a person supplies the outcome.
     call.prepare_records(recorded)
     try:
         earlier = await reuse_earlier_work(call, recorded)
+        # A run whose journal has no markers has never stored a checkpoint.
         if earlier.outcome is None and attempt.history.markers.stored:
             await load_checkpoint(call)
     except BaseException:
-        leave_earlier_queue(call)  # it was stopped before it could ask again
+        leave_earlier_queue(call)  # the step was stopped before it could ask for its limit again
         raise
     if earlier.outcome is not None:
         return _result_of(call, earlier.outcome)
 
-    # Execute it.
+    # Execute the step.
     originals = call.watch_arguments()
     try:
         return await execute_tries(call, earlier.failures)
@@ -86,25 +98,32 @@ async def execute_step(
 def _describe(
     attempt: Attempt, branch: Branch, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> StepCall:
-    """Return the call at the next position of a branch. What a `functools.partial` holds are arguments too."""
+    """Return the call at the branch's next position. The values bound by a `functools.partial` count as arguments."""
     if not isinstance(fn, partial):
         definition = step_definition(fn)
+        # A shortcut for a task with a long input of plain JSON.
         if attempt.caller.reload_input is not None and PlainTaskCall.fits(attempt, definition):
             return PlainTaskCall(attempt, branch, definition, (args, kwargs))
         return StepCall(attempt, branch, definition, Arguments(args, kwargs))
     inner, all_args, all_kwargs = unpacked(fn, args, kwargs)
     call = StepCall(attempt, branch, step_definition(inner), Arguments(all_args, all_kwargs))
-    old = first_release.partial_step(
+    # The first release ignored the bound values. If the journal has a call in that form, match it in that form.
+    legacy_definition = first_release.partial_step(
         attempt.history, call.position, fn, lambda: Arguments(args, kwargs).old_digests.first_release
     )
-    if old is not None:
-        call.describe_as(old, Arguments(args, kwargs))
+    if legacy_definition is not None:
+        call.describe_as(legacy_definition, Arguments(args, kwargs))
     return call
 
 
 def _claim_record(call: StepCall) -> Recorded | None:
-    """Return the record of a call at its position; None if it is new there. It raises as `check_recorded` does."""
+    """Return the journal's record of the call at its position; None if the call is new there.
+
+    Raises:
+        Unwind: the position has the record of a different call, so the run is stopped.
+    """
     attempt, history = call.attempt, call.attempt.history
+    # A new run has nothing to compare with.
     if not (history.recorded or history.crashes):
         return None
     recorded = check_recorded(attempt, call.position, call)
@@ -119,7 +138,11 @@ def _claim_record(call: StepCall) -> Recorded | None:
 
 
 def _note_inherited(call: StepCall) -> None:
-    """Note an outcome from another run. A closure or an object may have held the id of that run."""
+    """Note that a step's outcome was inherited from another run, through a retry or a fork.
+
+    A closure or a bound method may have captured the id of that other run. The run gets a warning if its code also
+    reads `ctx.id`, which is different now.
+    """
     is_plain_function = call.definition.origin is not None
     if not is_plain_function and call.caller.inherited_closure is None:
         call.caller.note_inherited_closure(call.name)
@@ -129,67 +152,89 @@ def _note_inherited(call: StepCall) -> None:
 def _result_of(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool = True) -> Any:
     """Return the result of a step that was not executed in this pass, or raise its failure.
 
-    If it `may_have_read` an iterator, that is not where the step has left it.
+    `may_have_read` says that the step may have consumed an iterator when it was executed. That iterator is unread in
+    this pass, which `single_use.py` has to know.
     """
     if may_have_read:
         note_replayed(call.attempt, call.name, call.identify())
     if outcome.type == "step.completed":
-        what = f"result of step {call.name}"
-        return load(call.attempt, call.position, what, call.load, outcome.value or "null", call.definition.result)
+        description = f"result of step {call.name}"
+        return load(
+            call.attempt, call.position, description, call.load, outcome.value or "null", call.definition.result
+        )
     raise failure_of(call, decode(outcome.value))
 
 
 class _Failure(NamedTuple):
-    """What remains of the error with which a step fails for good: its record, and a redacted copy for the log."""
+    """What is kept of the error with which a step fails for good.
+
+    Attributes:
+        info: the JSON data for the ``step.failed`` record.
+        copy: a redacted copy of the exception, for the worker's log.
+    """
 
     info: dict[str, Any]
     copy: BaseException
 
 
 async def execute_tries(call: StepCall, failures: int) -> Any:
-    """Try a step until it finishes or fails for good."""
+    """Try a step until it finishes or fails for good. Record the outcome, and return the result or raise the failure.
+
+    `failures` is the number of tries that have already failed in earlier passes. The undos of a saga use this function
+    too.
+    """
+    # If the step is called in an `except` block, the frames of that exception must not be cleared below.
     attempt, handled_by_workflow = call.attempt, sys.exception()
-    limited = None
+    limited_tries = None
+    # A step without a limit may still be in a queue, if a deploy has removed its limit.
     if call.definition.options.limit is not None or attempt.history.queued_steps:
-        limited = await _limit_of(call, failures)
+        limited_tries = await _limit_of(call, failures)
     slots = await _prepare(call)
     while True:
-        if limited is not None:
-            denied = await limited.leaving_unless_it_begins(wait_to_begin(call, slots, limited))
+        if limited_tries is not None:
+            budget_error = await limited_tries.leaving_unless_it_begins(wait_to_begin(call, slots, limited_tries))
         else:
-            denied = None if begins_at_once(call, slots) else await wait_to_begin(call, slots)
-        if denied is not None:
-            await _fail(call, record_of_failure(call, denied, failures), attempt.worker.clock.now())
-        current = Try(call, slots, failures + 1)
+            budget_error = None if begins_at_once(call, slots) else await wait_to_begin(call, slots)
+        if budget_error is not None:
+            await _fail(call, record_of_failure(call, budget_error, failures), attempt.worker.clock.now())
+        step_try = Try(call, slots, failures + 1)
         try:
-            data, result = await (current.execute() if limited is None else _execute_limited(current, limited))
+            data, result = await (
+                step_try.execute() if limited_tries is None else _execute_limited(step_try, limited_tries)
+            )
         except BaseException as error:  # noqa: BLE001 - the user's code may raise anything
             try:
                 if not _is_step_error(error):
                     raise
-                verdict = await _judge_error(call, current, error, failures + 1)
+                retry_or_failure = await _judge_error(call, step_try, error, failures + 1)
             finally:
-                clear_finished_frames(error, spared=handled_by_workflow)  # a retry may need the locks that they hold
+                # The traceback keeps the function's local variables alive, and they may hold locks that a retry needs.
+                clear_finished_frames(error, spared=handled_by_workflow)
         else:
-            outcome = call.result_entry(data, current.started_at)
-            if current.is_cancelled:
+            outcome = call.result_entry(data, step_try.started_at)
+            if step_try.is_cancelled:
                 await _end_cancelled(call, outcome)
+            # In a `ctx.first`, outcomes that happened earlier must enter the journal first.
             if call.branch.group is not None:
                 await attempt.await_turn(call.branch, outcome)
             if call.checkpoints is not None:
                 call.checkpoints.delete()
             await attempt.journal.conclude(call.branch, outcome)
             return result
-        # Outside the handler, so that the error is released, and the workflow's has no `__context__`, as on replay.
-        if isinstance(verdict, _Failure):
-            await _fail(call, verdict.info, current.started_at, verdict.copy)
-        if verdict is not None:
+        # This is outside the `except` block so that the error is released, and so that the exception which the workflow
+        # receives has no `__context__`, as on replay.
+        if isinstance(retry_or_failure, _Failure):
+            await _fail(call, retry_or_failure.info, step_try.started_at, retry_or_failure.copy)
+        if retry_or_failure is not None:
             failures += 1
-            await wait_for_retry(call, verdict)
+            await wait_for_retry(call, retry_or_failure)
 
 
 async def _limit_of(call: StepCall, failures: int) -> LimitedTries | None:
-    """Return what the tries of a step wait for; None if it has no limit. The step fails if the key function does."""
+    """Return the `LimitedTries` through which the step waits for its limit; None if the step has no limit.
+
+    If the limit's key function fails, record that as the failure of the step, and raise the failure.
+    """
     attempt, limit = call.attempt, call.definition.options.limit
     if limit is None:
         leave_earlier_queue(call, has_lost_limit=True)
@@ -203,29 +248,36 @@ async def _limit_of(call: StepCall, failures: int) -> LimitedTries | None:
     await _fail(call, info, attempt.worker.clock.now())
 
 
-async def _execute_limited(current: Try, limited: LimitedTries) -> tuple[bytes, Any]:
-    raised = None
+async def _execute_limited(step_try: Try, limited_tries: LimitedTries) -> tuple[bytes, Any]:
+    """Execute a try that holds a slot of its limit. Afterward free the slot, and pause the limit if the try asks to."""
+    retry_later = None
     try:
-        return await current.execute()
+        return await step_try.execute()
     except RetryLater as error:
-        raised = error
+        retry_later = error
         raise
     finally:
-        limited.end_try(raised, current.abandoned_thread)
-        del raised  # a reference cycle
+        limited_tries.end_try(retry_later, step_try.abandoned_thread)
+        del retry_later  # break the reference cycle between the exception and this frame
 
 
 def _is_step_error(error: BaseException) -> TypeGuard[Exception]:
-    """Return False for a cancel or a signal, and for a misuse of the context, which repaired code executes again."""
+    """Return whether an exception counts as an error of the step.
+
+    A cancel or a control signal such as `Unwind` does not. Nor does a misuse of the context, so that the step is
+    executed again once the code is fixed.
+    """
     return isinstance(error, Exception) and not isinstance(error, NotAwaitedError)
 
 
-async def _judge_error(call: StepCall, failed: Try, error: Exception, failures: int) -> _Failure | PlannedRetry | None:
+async def _judge_error(
+    call: StepCall, failed_try: Try, error: Exception, failures: int
+) -> _Failure | PlannedRetry | None:
     """Act on the ending of a try that raised.
 
     Args:
         call: the call of the step.
-        failed: the try.
+        failed_try: the try.
         error: what the try raised.
         failures: how many tries have failed, including this one.
 
@@ -235,10 +287,10 @@ async def _judge_error(call: StepCall, failed: Try, error: Exception, failures: 
     Raises:
         CancelledError, Unwind, BranchStopped: the run is cancelled, leaves this worker, or has stopped the branch.
     """
-    ending = failed.ending(error)
+    ending = failed_try.ending(error)
     match ending:
         case Ending.RUN_CANCELLED:
-            await _end_cancelled(call, failed.failure_entry(error))
+            await _end_cancelled(call, failed_try.failure_entry(error))
         case Ending.CLAIM_OVER:
             raise Unwind from None
         case Ending.STOPPED:
@@ -260,16 +312,21 @@ async def _judge_error(call: StepCall, failed: Try, error: Exception, failures: 
 
 
 async def _prepare(call: StepCall) -> Slots | None:
-    """Wrap the function as its options require. Return the pool in which it runs; None for the event loop."""
+    """Wrap the step's function as its options require, once for all tries.
+
+    Returns:
+        The slots of the thread pool or process pool in which the function runs; None if it runs on the event loop.
+    """
     attempt = call.attempt
     if attempt.intercept is not None:
         call.redefine(attempt.intercept(call.definition))
     if call.definition.options.transaction is not None:
         add_receipt(call)
         await attempt.pass_boundary(call.branch, durable=False)
+        # This journals the key of the receipt, which has a random part, before the first try.
         attempt.journal.record(start_entry(call))
     if call.definition.options.process:
-        check_posix(f"process=True, as in step {call.name},")  # before the first try: no other would do better
+        check_posix(f"process=True, as in step {call.name},")  # fails at once, since a retry could not help
         return attempt.worker.processes.slots
     if step_hooks:
         call.redefine(with_hooks(call.definition, tuple(step_hooks.values())))
@@ -277,7 +334,7 @@ async def _prepare(call: StepCall) -> Slots | None:
 
 
 def _leave_to_next_worker(attempt: Attempt) -> None:
-    """Give up the run of a step that the worker's shutdown has cut off, now or when its other steps have ended.
+    """Release a run whose step was cut off by the worker's shutdown, at once or when its other steps have ended.
 
     Raises:
         Unwind: the run leaves this worker now.
@@ -291,26 +348,30 @@ def _leave_to_next_worker(attempt: Attempt) -> None:
 
 
 def _trace_of_try(call: StepCall, error: Exception, failures: int) -> str | None:
-    """Return the traceback of a failed try. Afterward, a `RetryLater` says whether it was the last."""
+    """Return the traceback of a failed try, and mark a `RetryLater` with whether the step has run out of retries."""
     if not isinstance(error, RetryLater):
         return traceback_of(error)
-    error._is_last = False  # as in a step process; the object may be raised repeatedly
+    # The flag changes the error's message. Reset it so that the traceback reads as it does from a step process, even if
+    # the same exception object was raised before.
+    error._is_last = False
     trace = traceback_of(error)
     retry = call.definition.options.retry
     error._is_last = retry is None or failures > retry.attempts
     return trace
 
 
-async def _fail(call: StepCall, info: dict[str, Any], started_at: int, copy: BaseException | None = None) -> NoReturn:
+async def _fail(
+    call: StepCall, info: dict[str, Any], started_at: int, redacted_error: BaseException | None = None
+) -> NoReturn:
     """Record that the step failed, and raise the error that the workflow receives."""
     outcome = call.entry("step.failed", encode(info), started_at)
     await call.attempt.await_turn(call.branch, outcome)
     await call.attempt.journal.conclude(call.branch, outcome)
-    raise failure_of(call, info, copy)
+    raise failure_of(call, info, redacted_error)
 
 
 async def _end_cancelled(call: StepCall, outcome: c.Entry) -> NoReturn:
-    """Record the late outcome of a step that ended although its run was cancelled, and deliver the cancel.
+    """Deliver the run's cancel to a step's caller. The step's outcome is only noted in the journal, as a late one.
 
     Raises:
         CancelledError: always.
@@ -319,6 +380,6 @@ async def _end_cancelled(call: StepCall, outcome: c.Entry) -> NoReturn:
     # A cancel that is still pending has reached the step, so `Try` must not take back one that the function caught.
     has_caught_cancel = call.branch.uncancel()
     if not has_caught_cancel and "spreading" in call.attempt.barrier.holds:
-        # The cancel is on its way through hosted code, which must not get it twice.
+        # The cancel is still spreading through the tasks of a `ctx.host`, which must not receive it twice.
         await call.attempt.scheduler.wait_on(call.branch, call.attempt.barrier.enqueue())
     raise asyncio.CancelledError(call.attempt.claim.state.cancel_reason or "cancelled")

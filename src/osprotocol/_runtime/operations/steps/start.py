@@ -1,4 +1,14 @@
-"""What a try waits for before it begins: holds, the budget, a thread or process, its limit, and its start record."""
+"""Waits until a try of a step may begin.
+
+In order, a try waits until earlier records are durable and nothing holds the run, until the run has budget, for a slot
+in the thread pool or process pool, and for a slot under the step's own limit. Things can change during each wait, so a
+try that cannot continue releases what it has taken and starts over. `execute.py` calls `begins_at_once` as a shortcut,
+and otherwise `wait_to_begin`.
+
+Two cases need a commit just before the function is called. An at-most-once step records ``step.started``, so that a
+crash leads to a question instead of a second execution. And a run with an *expiry* is cancelled unless its first step
+begins in time, so if that step has to wait, the marker `FirstStep` lets the next worker know whether it has begun.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +34,7 @@ _FIRST_POSITION = "1"
 
 
 def start_entry(call: StepCall) -> c.Entry:
-    """Return the record which says that a step may have had its effect."""
+    """Return the ``step.started`` entry, which says that the step may have had its effect."""
     return call.entry("step.started", None if call.key is None else encode({KEY: call.key}))
 
 
@@ -37,10 +47,13 @@ def withdraw_start(call: StepCall) -> None:
 
 
 def begins_at_once(call: StepCall, slots: Slots | None) -> bool:
-    """Return whether a try needs no `wait_to_begin`. If so, it has its slot."""
+    """Return whether a try can begin without `wait_to_begin`. If so, a slot of its pool has been taken for it.
+
+    This shortcut must return False whenever `wait_to_begin` would wait or write. The caller checks the step's limit.
+    """
     attempt, state = call.attempt, call.attempt.claim.state
     if attempt.write_buffer.durable < attempt.write_buffer.seen:
-        return False  # as for most steps: the one before is not committed yet
+        return False  # the usual case: the previous step is not committed yet
     if call.definition.options.at_most_once or state.expires_at or is_limited(state.policy):
         return False
     if not attempt.may_begin(call.branch):
@@ -49,40 +62,52 @@ def begins_at_once(call: StepCall, slots: Slots | None) -> bool:
 
 
 async def wait_to_begin(call: StepCall, slots: Slots | None, limited: LimitedTries | None = None) -> Exception | None:
-    """Wait until a try may begin, and take its slot. Return an error instead if a person has denied it more budget.
+    """Wait until a try may begin, and take its slots.
+
+    Args:
+        call: the call of the step.
+        slots: the slots of the pool in which the function runs; None for the event loop.
+        limited: the state of the wait for the step's limit; None if the step has no limit.
+
+    Returns:
+        None if the try may begin. Otherwise the error with which the step fails, because it gets no more budget.
 
     Raises:
-        Unwind, BranchStopped: as `Attempt.pass_boundary`.
+        Unwind, BranchStopped: the run leaves memory, or another branch has failed.
     """
     attempt, branch = call.attempt, call.branch
     expires_at = (
         attempt.claim.state.expires_at if call.position == _FIRST_POSITION and _has_not_begun(attempt) else None
     )
-    timer = None if expires_at is None else attempt.worker.clock.call_at(expires_at, partial(_expire, attempt))
+    expiry_timer = None if expires_at is None else attempt.worker.clock.call_at(expires_at, partial(_expire, attempt))
     try:
         while True:
-            if timer is not None and _may_wait(call, slots):
+            if expiry_timer is not None and _may_wait(call, slots):
                 attempt.journal.mark(_FIRST_POSITION, FirstStep(), FirstStep.WAITS)
             await attempt.pass_boundary(branch, durable=True)
             if (error := await pass_budget(attempt, branch, call.name)) is not None:
                 return error
             if slots is not None and not (slots.take() or await _wait_for_slot(attempt, branch, slots)):
                 continue
-            if await _begin(call, slots, limited, may_expire=timer is not None):
+            if await _begin(call, slots, limited, may_expire=expiry_timer is not None):
                 return None
             if limited is not None:
                 await _wait_for_turn(attempt, limited, expires_at)
     finally:
-        if timer is not None:
-            timer.cancel()
+        if expiry_timer is not None:
+            expiry_timer.cancel()
 
 
 async def _begin(call: StepCall, slots: Slots | None, limited: LimitedTries | None, *, may_expire: bool) -> bool:
-    """Return whether a try that has its thread or process begins now. If it does not, release that."""
+    """Pass the last checks for a try that holds its thread or process slot, and return whether the try begins now.
+
+    If it does not, the slot is released. `may_expire` says that this is the first step of a run with an expiry.
+    """
     attempt, begins = call.attempt, False
     try:
         if slots is not None and attempt.worker.threads.is_exhausted:
-            attempt.barrier.hold("shutdown")  # the run is parked, for another worker or for later
+            # Too many abandoned threads hang in this worker. Park the run, for another worker or for later.
+            attempt.barrier.hold("shutdown")
         elif limited is None or await limited.take_slot():
             needs_no_commit = not (may_expire or call.definition.options.at_most_once or attempt.claim.is_over)
             begins = needs_no_commit or await _commit_start(call, may_expire=may_expire)
@@ -93,13 +118,14 @@ async def _begin(call: StepCall, slots: Slots | None, limited: LimitedTries | No
 
 
 async def _wait_for_turn(attempt: Attempt, limited: LimitedTries, expires_at: int | None) -> None:
+    """Wait in the queue of the step's limit, and end the run if it has expired meanwhile."""
     await limited.wait_for_turn(until=expires_at)
     if expires_at is not None:
         _expire(attempt)
 
 
 def _may_wait(call: StepCall, slots: Slots | None) -> bool:
-    """Return whether its limit, a hold, a full pool or an ancestor's budget may keep a first step waiting."""
+    """Return whether a limit, a pause, a full pool or an ancestor's budget may keep a run's first step waiting."""
     if call.definition.options.limit is not None:
         return True
     attempt, state = call.attempt, call.attempt.claim.state
@@ -108,26 +134,33 @@ def _may_wait(call: StepCall, slots: Slots | None) -> bool:
 
 
 async def _wait_for_slot(attempt: Attempt, branch: Branch, slots: Slots) -> bool:
-    """Wait for a slot and take it. Return False, without a slot, if the step may no longer begin by then."""
+    """Wait for a slot of a pool and take it. Return False, without a slot, if the step may no longer begin by then."""
     scheduler, cancellation, running = attempt.scheduler, attempt.cancellation, attempt.worker.running
+    # If only other runs keep a cleanup step waiting, the wait does not count against the time for the cleanup.
     is_alone = cancellation.is_cleaning_up and not (slots.has_waiting(scheduler) or running.of(attempt.claim.key))
-    with cancellation.cleanup_clock_stopped(is_alone=is_alone), ExitStack() as unless_it_begins:
+    with cancellation.cleanup_clock_stopped(is_alone=is_alone), ExitStack() as on_failure:
         await slots.wait(scheduler, branch)
-        unless_it_begins.callback(slots.release)
+        on_failure.callback(slots.release)
         if attempt.barrier.is_blocked(branch):
             return False
+        # Other workers may have taken this one for dead during the wait, so confirm the claim. The run counts as busy
+        # meanwhile, so that it is not parked while it holds the slot.
         if attempt.worker.liveness.is_late:
-            end = scheduler.expect(is_busy=True, for_outcome=False)
+            end_busy = scheduler.expect(is_busy=True, for_outcome=False)
             try:
                 await attempt.pass_boundary(branch, durable=True)
             finally:
-                end()
-        unless_it_begins.pop_all()
+                end_busy()
+        on_failure.pop_all()
         return True
 
 
 async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
-    """Commit what the next worker must know if the step is interrupted. Return whether it may still begin then."""
+    """Commit what the next worker must know if the step is interrupted, and return whether the try may still begin.
+
+    Raises:
+        Unwind: the run has expired or left this worker.
+    """
     attempt, branch = call.attempt, call.branch
     try:
         has_waited = may_expire and attempt.history.markers.has(_FIRST_POSITION, FirstStep())
@@ -142,6 +175,7 @@ async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
                 return False
         if may_expire:
             _expire(attempt)
+            # Set the marker in memory, even if none was stored, so that the next try of the step cannot expire.
             attempt.history.note_patch(_FIRST_POSITION, FirstStep.name, FirstStep.BEGUN)
         if attempt.claim.is_over:
             raise Unwind
@@ -149,18 +183,21 @@ async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
         return True
     finally:
         if not attempt.claim.is_over:
+            # If a start was recorded and the try does not begin after all, record that too. Otherwise this does
+            # nothing.
             attempt.write_buffer.withdraw_starts((branch,))
 
 
 def _has_not_begun(attempt: Attempt) -> bool:
     """Return whether it is certain that no worker has begun the first step of a run."""
-    marked = attempt.history.markers.value_of(_FIRST_POSITION, FirstStep())
-    if marked is not None:
-        return marked == FirstStep.WAITS
+    marker_value = attempt.history.markers.value_of(_FIRST_POSITION, FirstStep())
+    if marker_value is not None:
+        return marker_value == FirstStep.WAITS
+    # Without a marker, an earlier claim may have begun the step and crashed before recording anything.
     return attempt.claim.state.chapter == 1 and attempt.history.counts["run.claimed"] == 1
 
 
 def _expire(attempt: Attempt) -> None:
-    """End a run whose first step has not begun, if it is too late for that."""
+    """Cancel a run whose first step has not begun, if its expiry has passed."""
     if hold_on(attempt.claim.state, attempt.worker.clock.now()) == "expiry" and attempt.claim.phase not in PARKED:
         attempt.eviction.leave(c.EndCancelled(attempt.claim.epoch, "expired", "expiry"))

@@ -1,6 +1,9 @@
 """Executes one try of a step: on the event loop, in a thread or in a process, and under the step's timeouts.
 
-`Try` observes what happens to the function, and `ending.py` decides what that means.
+A *try* is one call of the step's function. `Try` observes what happens to the function, and `ending.py` decides what
+that means. A try is *cut off* if something interrupted its function, and *withdrawn* if its caller no longer waits for
+it. Python cannot stop a thread, so an interrupted try *abandons* its thread, whose outcome is then recorded *late*: the
+journal shows that outcome, but only a retry of the run can use it.
 
 The engine interrupts a step by cancelling the asyncio task of its branch. The task outlives the try, and asyncio counts
 its cancels (`Task.cancelling`). That count is the only evidence that an async function has caught a `CancelledError`.
@@ -69,9 +72,10 @@ class Try:
     Args:
         call: the call of the step, which all its tries share.
         slots: the pool in which the caller has taken a slot for the try; None on the event loop.
-        number: of the try, from 1.
+        number: the number of the try, from 1.
 
     Attributes:
+        started_at: when the try began, in microseconds on the worker's clock.
         step: what `current_step()` returns to the function. None until the function is about to be called.
         abandoned_thread: the future of the function's thread, if the try has stopped waiting for that thread.
     """
@@ -85,10 +89,11 @@ class Try:
         self._call, self._slots, self._number = call, slots, number
         self.started_at = call.attempt.worker.clock.now()
         self.step: RunningStep | None = None
+        # A try that begins after the run's code has received its cancel is part of the cleanup.
         self._is_cleanup = call.attempt.cancellation.is_delivered
         self.abandoned_thread: asyncio.Future[Any] | None = None
-        self._has_thread = False  # a thread has picked up the call
-        self._is_discarded = False  # the failure is recorded as a discarded result, of which a retry warns
+        self._has_thread = False  # whether a thread has picked up the call
+        self._is_discarded = False  # whether `failure_entry` records a discarded result, of which a retry warns
         self._has_timeout = call.definition.options.has_timeout
 
     # ----------------------------------------------------------------- observing
@@ -133,14 +138,15 @@ class Try:
     # ----------------------------------------------------------------- recording
 
     def failure_entry(self, error: BaseException) -> c.Entry:
-        """Return the record of a failure that no code will see."""
+        """Return the journal entry for a failure that is recorded late, and that the workflow will not see."""
         kind = c.DISCARDED_RESULT if self._is_discarded else "step.failed"
         return self._call.entry(kind, encode(error_info(error)), self.started_at)
 
     def _discard_result(self) -> None:
         """Record that the function returned although it was cut off, so that a retry warns before repeating it."""
         call = self._call
-        self._is_discarded = not call.definition.options.at_most_once  # or else a person decides, and needs no warning
+        # An at-most-once step needs no warning, because a retry asks a person before repeating it.
+        self._is_discarded = not call.definition.options.at_most_once
         is_recorded_by_cancel = self.is_cancelled and self.abandoned_thread is None
         if is_recorded_by_cancel:  # `execute.py` records `failure_entry` as it delivers the cancel
             return
@@ -182,8 +188,9 @@ class Try:
             if timer is not None:
                 timer.start()
             if definition.is_async:
-                awaited = released_async if DJANGO in sys.modules else within
-                value = await awaited(variables, variables.run(function, *args, **kwargs))
+                await_in_context = released_async if DJANGO in sys.modules else within
+                value = await await_in_context(variables, variables.run(function, *args, **kwargs))
+                # A lazy result, such as a generator, has to be consumed as part of the step.
                 if type(value) not in SCALARS:
                     value = variables.run(definition.result.drain, value)
             else:
@@ -204,10 +211,10 @@ class Try:
                 timer.cancel()
             attempt.end_step(branch, step, has_failed=outcome is None and not self.is_cancelled)
             if outcome is None or self.is_cancelled:
-                step.store_checkpoint()  # in the other case the step completes, which deletes its checkpoint
+                step.store_checkpoint()  # otherwise the step completes, which deletes its checkpoint
 
     def _begin(self, enter_span: Callable[[], None] | None) -> tuple[RunningStep, TryTimer | None, contextvars.Context]:
-        """Register the step as running. Return it with its timer and its context variables."""
+        """Register the try as running. Return the `RunningStep`, its timer if it has a timeout, and its context."""
         call = self._call
         attempt, definition = call.attempt, call.definition
         if not definition.result.is_checked:
@@ -225,7 +232,9 @@ class Try:
         )
         timer = TryTimer(step, call.branch, definition.options, attempt.worker.stall) if self._has_timeout else None
         attempt.begin_step(call.branch, step)
-        variables = contextvars.copy_context()  # what the step sets stays in it, as it does on replay
+        # The step gets a copy, so that the workflow never sees variables that the step sets. A replay would not set
+        # them.
+        variables = contextvars.copy_context()
         variables.run(running.set, step)
         if enter_span is not None:
             variables.run(enter_span)
@@ -315,6 +324,7 @@ class Try:
             attempt.worker.threads.hurry_next()
         call_function = self._call_with_django if DJANGO in sys.modules else self._call_function
         future = attempt.worker.loop.run_in_executor(attempt.worker.threads, partial(call_function, step, variables))
+        # A run in a limit's queue, or its child, must not free its slot while this thread is still executing.
         may_have_concurrency_limit = attempt.claim.state.line is not None or attempt.claim.state.parent is not None
         if may_have_concurrency_limit:
             attempt.cancellation.watch_thread(future, step.ref)
@@ -326,6 +336,7 @@ class Try:
         return await released_async(variables, value) if isinstance(value, Coroutine) else value
 
     def _call_with_django(self, step: RunningStep, variables: contextvars.Context) -> Any:
+        """Call the function in the current thread, and release Django's database connections afterward."""
         with released():  # not as a decorator, whose frame would be in the step's traceback
             return self._call_function(step, variables, has_django=True)
 
@@ -338,14 +349,14 @@ class Try:
             return _NOT_STARTED  # the thread was slow to start; by now the step may have been executed elsewhere
         definition = self._call.definition
         function, args, kwargs = step.call
-        threads, thread = self._call.attempt.worker.threads, threading.get_native_id()
-        threads.busy_since[thread] = self.started_at
+        threads, thread_id = self._call.attempt.worker.threads, threading.get_native_id()
+        threads.busy_since[thread_id] = self.started_at
         value = None
         try:
             value = variables.run(function, *args, **kwargs)
-            # A cursor belongs to its thread, and a generator may block.
-            is_read = type(value) in SCALARS or isinstance(value, Coroutine)
-            return value if is_read else variables.run(definition.result.drain, value)
+            # Consume a lazy result in this thread: a database cursor belongs to its thread, and a generator may block.
+            needs_no_drain = type(value) in SCALARS or isinstance(value, Coroutine)
+            return value if needs_no_drain else variables.run(definition.result.drain, value)
         except BaseException as error:
             self._clean_up_thread(error)
             if isinstance(error, StopIteration):  # a future cannot carry it: it would silently end the coroutine
@@ -354,30 +365,31 @@ class Try:
         finally:
             if self._has_timeout and not isinstance(value, Coroutine):
                 step._note_return()
-            del threads.busy_since[thread]
+            del threads.busy_since[thread_id]
             if step.is_told_to_stop:
                 threads.retire_current()
             if not has_django and DJANGO in sys.modules:
                 close()  # the step itself has set Django up
 
     def _clean_up_thread(self, error: BaseException) -> None:
-        """In the thread of a function that raised, leave nothing of it behind that nobody will look at.
+        """Retire the thread of a function that raised, and free the local variables that its traceback holds.
 
-        The event loop clears the frames too, but by then a burst of failures has piled up its variables.
+        The event loop clears the frames too, but a burst of failures would pile up their variables until it gets to
+        them.
         """
         self._call.attempt.worker.threads.retire_current()
-        # The traceback of a `NameError` suggests a variable with a similar name.
+        # The user's callbacks may inspect the variables, and the traceback of a `NameError` suggests a similar name.
         needs_variables = has_error_callbacks(self._call) or isinstance(error, NameError)
         if not needs_variables:
             clear_finished_frames(error)
 
     def _abandon(self, step: RunningStep, future: asyncio.Future[Any]) -> None:
-        """Leave the thread running. Its outcome is recorded late, and only a retry can use that outcome."""
+        """Stop waiting for the thread, which keeps running. Its outcome is recorded late, for a retry of the run."""
         call, attempt = self._call, self._call.attempt
         self.abandoned_thread = future  # before `_has_thread` is read; see `_call_function`
         attempt.worker.threads.abandon(future, attempt.claim.id, call.name)
         future.add_done_callback(self._record_late)
-        # Otherwise the step has timed out, or the claim is over.
+        # If this is False, the wait has ended because the step timed out or the claim is over.
         is_stopped_by_run = call.branch.is_withdrawn or self.is_cancelled or step.is_stopped
         if is_stopped_by_run and not self._has_thread:
             withdraw_start(call)
@@ -388,12 +400,12 @@ class Try:
         if has_successor_in_code or attempt.cancellation.has_concurrency_limit():
             attempt.cancellation.add_thread(call.position, call.name, future)  # what follows waits for the thread
 
-    def _record_late(self, done: asyncio.Future[Any]) -> None:
+    def _record_late(self, future: asyncio.Future[Any]) -> None:
         """Record the outcome of an abandoned thread that has ended."""
-        if done.cancelled():
+        if future.cancelled():
             return
-        call, error = self._call, done.exception()
-        if error is None and done.result() is _NOT_STARTED:
+        call, error = self._call, future.exception()
+        if error is None and future.result() is _NOT_STARTED:
             return
         if error is None and self.ending(None) is Ending.DISCARDED:
             self._discard_result()
@@ -403,7 +415,7 @@ class Try:
             clear_finished_frames(error)
         else:
             try:
-                data, _ = call.definition.result.dump(done.result())
+                data, _ = call.definition.result.dump(future.result())
                 entry = call.result_entry(data, self.started_at)
             except OSProtocolError as unstorable:
                 entry = self.failure_entry(unstorable)
@@ -411,10 +423,11 @@ class Try:
 
 
 async def _in_process(
-    call: StepCall, current: RunningStep, timer: TryTimer | None, args: tuple[Any, ...], kwargs: dict[str, Any]
+    call: StepCall, step: RunningStep, timer: TryTimer | None, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> tuple[bytes, Any]:
+    """Execute the try in a step process, inside the wrapper that `testing.verify` may have installed."""
     from osprotocol._runtime.operations.steps.process import execute_in_process  # most workers never need it
 
     on_begin = None if timer is None else timer.start
-    execute, around = partial(execute_in_process, call, current, on_begin), call.definition.around
+    execute, around = partial(execute_in_process, call, step, on_begin), call.definition.around
     return await (execute(*args, **kwargs) if around is None else around(execute, *args, **kwargs))
