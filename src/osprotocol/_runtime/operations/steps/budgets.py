@@ -1,4 +1,10 @@
-"""Budgets: a run that has exhausted its budget asks a person for more before its next step."""
+"""Enforces a run's budget of dollars or tokens before each try of a step.
+
+A run that has exhausted its budget asks a person for more, and waits for the answer. If the person denies it, the
+budget is *final*, and further steps fail with `BudgetExceededError`. A child run also spends from the budgets of its
+ancestors. The request is then opened on the run that owns the exhausted budget, and the runs below it are paused with
+it. `start.py` calls `pass_budget`.
+"""
 
 from __future__ import annotations
 
@@ -21,101 +27,122 @@ from osprotocol._values.json import decode, encode
 from osprotocol.errors import BudgetExceededError, FencedError, StoreError
 
 _STEPS_SHOWN = 10
+"""How many of the costliest steps a request for more budget lists."""
 _UNITS = {"usd": "US dollars", "tokens": "tokens"}
 _MAX_SPENT = {"usd": limits.SPENT_USD, "tokens": limits.SPENT_TOKENS}
 
 
 async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> Exception | None:
-    """Wait until the run may spend again. Return the error for its step if a person denied more budget.
+    """Wait until the run may spend again, asking a person for more budget if necessary.
 
-    The request is one gate on the run that owns the budget. Its child runs are paused with it.
+    The request is one gate on the run that owns the budget, so it holds all steps of that run. `step` is the name of
+    the step that is about to begin.
+
+    Returns:
+        None if the step may begin. Otherwise the error with which it fails: a person has denied more budget, or the
+        request could not be opened inside a saga.
 
     Raises:
-        Unwind, BranchStopped: as `Attempt.pass_boundary`.
+        Unwind, BranchStopped: the run leaves memory, or another branch has failed.
     """
     if branch.rolls_back:
-        return None  # the budget may be why it does
-    rejections: list[Exception] = []
+        return None  # a saga's undos must run, since the exhausted budget may be the reason for the rollback
+    request_errors: list[Exception] = []
+    # A run that is being cancelled may clean up regardless of its budget.
     while is_limited(attempt.claim.state.policy) and attempt.claim.state.cancel == "none":
-        spent, parent = used_up(attempt.claim.state), attempt.claim.state.parent_id
-        if spent is None and parent is not None:
-            spent = await find(attempt, branch, partial(_nearest_exhausted, parent), for_outcome=False)
-        if spent is not None and not spent.is_final:
+        exhausted, parent_id = used_up(attempt.claim.state), attempt.claim.state.parent_id
+        if exhausted is None and parent_id is not None:
+            exhausted = await find(attempt, branch, partial(_nearest_exhausted, parent_id), for_outcome=False)
+        if exhausted is not None and not exhausted.is_final:
             attempt.write_buffer.transact(
-                partial(_request_budget, attempt), partial(_on_requested, attempt, rejections)
+                partial(_request_budget, attempt), partial(_on_requested, attempt, request_errors)
             )
+        # This waits for the commit of the request, and then for as long as the request holds the run.
         await attempt.pass_boundary(branch, durable=True)
-        if rejections:
-            return rejections[0]
-        if spent is None:
+        if request_errors:
+            return request_errors[0]
+        if exhausted is None:
             return None
-        if spent.is_final:
-            return BudgetExceededError(spent.run_id, step, spent.text)
+        if exhausted.is_final:
+            return BudgetExceededError(exhausted.run_id, step, exhausted.text)
     return None
 
 
 def _nearest_exhausted(run_id: str | None, reader: Reader) -> UsedUp | None:
-    """Return the nearest exhausted budget of a run or its ancestors. Stop at a run that is being cancelled."""
+    """Return the nearest exhausted budget of a run or its ancestors; None if there is none.
+
+    The search stops at a run that is being cancelled.
+    """
     while run_id is not None and (state := reader.find(run_id)) is not None and state.cancel == "none":
-        if (spent := used_up(state)) is not None:
-            return spent
+        if (exhausted := used_up(state)) is not None:
+            return exhausted
         run_id = state.parent_id
     return None
 
 
 def _request_budget(attempt: Attempt, transaction: Transaction) -> None:
-    """Open a request for more budget, unless one is already open or was answered meanwhile."""
+    """Open a request for more budget on the run that owns it, and pause the runs from there down to this one.
+
+    The budgets are read again in the transaction, because the request may have been opened or answered meanwhile.
+
+    Raises:
+        FencedError: this worker no longer owns the run.
+    """
     state = transaction.state(attempt.claim.key)
     if not state.is_owned(attempt.claim.epoch):
         raise FencedError(attempt.claim.id)
+    # The runs from the owner of the exhausted budget down to this run.
     lineage = [state]
-    while (spent := used_up(state)) is None and state.parent is not None and state.cancel == "none":
+    while (exhausted := used_up(state)) is None and state.parent is not None and state.cancel == "none":
         state = transaction.state(state.parent)
         lineage.insert(0, state)
-    if spent is None or spent.is_final or state.is_final or state.cancel != "none":
+    if exhausted is None or exhausted.is_final or state.is_final or state.cancel != "none":
         return
     if not any(request.is_open and is_for_budget(request) for request in state.requests):
-        command = _budget_request(transaction.next_request_key(), spent, transaction.journal(state.key))
+        command = _budget_request(transaction.next_request_key(), exhausted, transaction.journal(state.key))
         transaction.apply(state.key, command)
-    for parent, child in pairwise(lineage):  # each follows its parent, even if a person had resumed it separately
+    # Each child follows its parent's pause, even if a person had resumed that child separately.
+    for parent, child in pairwise(lineage):
         transaction.apply(
             child.key, c.Pause(f"run:{parent.id}", f"run {state.id} has spent its budget", following=True)
         )
 
 
-def _on_requested(attempt: Attempt, rejections: list[Exception], operation: Operation) -> None:
+def _on_requested(attempt: Attempt, request_errors: list[Exception], operation: Operation) -> None:
+    """Handle a failed commit of `_request_budget`. An error for the step alone is appended to `request_errors`."""
     if isinstance(operation.error, StoreError | FencedError):
         attempt.claim.lose(operation.error)
     elif isinstance(operation.error, Exception):  # the limit on open requests is reached
         if attempt.sagas is not None and attempt.sagas.has_open_block:
-            rejections.append(operation.error)  # only the step fails: ending the attempt would skip the undos
+            request_errors.append(operation.error)  # only the step fails; ending the attempt would skip undos
         else:
             attempt.worker.fail_attempt(attempt, operation.error)
 
 
-def _budget_request(key: int, spent: UsedUp, events: Sequence[Event]) -> c.OpenRequest:
-    unit = _UNITS[spent.unit]
+def _budget_request(request_key: int, exhausted: UsedUp, events: Sequence[Event]) -> c.OpenRequest:
+    """Return the command that asks a person how much more a run may spend. `events` is that run's journal."""
+    unit = _UNITS[exhausted.unit]
     prompt = (
-        f"The run has spent its budget: {spent.text}. How many more {unit} may it spend? "
+        f"The run has spent its budget: {exhausted.text}. How many more {unit} may it spend? "
         f"With 0, it gets an error instead of its next step."
     )
     payload = {
         "reason": REASON,
-        "unit": spent.unit,
-        "proposed": spent.more,
-        "steps": _costliest_steps(events, spent.unit),
+        "unit": exhausted.unit,
+        "proposed": exhausted.more,
+        "steps": _costliest_steps(events, exhausted.unit),
     }
-    kind = "integer" if spent.unit == "tokens" else "number"
+    json_type = "integer" if exhausted.unit == "tokens" else "number"
     schema = {
-        "type": kind,
+        "type": json_type,
         "title": f"More {unit}",
         "minimum": 0,
-        "maximum": _MAX_SPENT[spent.unit],
-        "default": spent.more,
+        "maximum": _MAX_SPENT[exhausted.unit],
+        "default": exhausted.more,
     }
     return c.OpenRequest(
         epoch=None,
-        key=key,
+        key=request_key,
         kind="input",
         position=None,
         prompt=prompt,
@@ -127,12 +154,15 @@ def _budget_request(key: int, spent: UsedUp, events: Sequence[Event]) -> c.OpenR
 
 def _costliest_steps(events: Sequence[Event], unit: str) -> list[dict[str, Any]]:
     """Return the spending of a run's costliest steps and child runs, summed by name."""
-    names = {event.position: f"child run {event.name}" for event in events if event.type == "child.started"}
-    totals: dict[str, dict[str, Any]] = {}
+    child_name_by_position = {
+        event.position: f"child run {event.name}" for event in events if event.type == "child.started"
+    }
+    total_by_name: dict[str, dict[str, Any]] = {}
     for event in events:
         if event.type in (SPENT, CHILD_SPENT):
-            name = str(event.name if event.type == SPENT else names.get(event.name))
-            total = totals.setdefault(name, {"name": name, "usd": 0, "tokens": 0})
+            # In the event for a child run's spending, the field `name` holds the child's position.
+            name = str(event.name if event.type == SPENT else child_name_by_position.get(event.name))
+            total = total_by_name.setdefault(name, {"name": name, "usd": 0, "tokens": 0})
             cost = decode(event.value)
             total["usd"], total["tokens"] = round(total["usd"] + cost["usd"], 9), total["tokens"] + cost["tokens"]
-    return sorted(totals.values(), key=lambda total: total[unit], reverse=True)[:_STEPS_SHOWN]
+    return sorted(total_by_name.values(), key=lambda total: total[unit], reverse=True)[:_STEPS_SHOWN]

@@ -1,4 +1,8 @@
-"""`CallTimeouts`: a timeout for single calls within a step, whose code may catch it and go on."""
+"""Timeouts for individual calls inside a step, which the step's code may catch before it continues.
+
+Adapters for agent frameworks use this, through `_runtime/adapters.py`, where one step makes several calls and the
+timeout is meant for each of them. A step's own timeout (`timeouts.py`) would end the whole try instead.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ T = TypeVar("T")
 
 
 class CallTimeouts:
-    """Gives each of a step's calls `timeout_ms` milliseconds. The step itself has no timeout."""
+    """Limits each call inside a step to `timeout_ms` milliseconds. The step itself has no timeout."""
 
     def __init__(self, step: RunningStep, timeout_ms: int) -> None:
         self._step = step
@@ -22,11 +26,14 @@ class CallTimeouts:
         self._has_expired = False
 
     async def run(self, call: Callable[[], Awaitable[T]]) -> T:
-        """Make a call. If it takes too long, cancel it, and set `current_step().cancelled` for its code alone.
+        """Await a call, and return its result.
+
+        If the call takes too long, it is cancelled, and `current_step().cancelled` is set for the call's code only.
 
         Raises:
-            StepTimedOutError: it took too long.
+            StepTimedOutError: the call took too long.
         """
+        # The scope has no deadline of its own. `_CallTimer` makes it expire, by the worker's clock.
         scope = asyncio.timeout(None)
         try:
             async with scope:
@@ -34,19 +41,25 @@ class CallTimeouts:
                     return await call()
         except TimeoutError:
             if not scope.expired():
-                raise  # the call's own
+                raise  # the call itself has raised this `TimeoutError`
             raise StepTimedOutError(self._step.run_id, self._step.name, self._timeout_ms) from None
         finally:
             self._has_expired |= scope.expired()
 
     def note_failure(self) -> None:
-        """Note that the step fails. After a timeout, nobody knows what the call did, so the step counts as cut off."""
+        """Note that the step is about to fail.
+
+        If a call has timed out before, nobody knows what that call did. So the whole step then counts as timed out.
+        """
         if self._has_expired:
             self._step.time_out(self._timeout_ms)
 
 
 class _CallTimer:
-    """Lets a scope expire by the worker's clock. Like a step's timer, it allows for a debugger and a blocked loop."""
+    """A context manager that makes an `asyncio.Timeout` expire by the worker's clock.
+
+    Like a step's timer, it starts over after a stop in a debugger, and once after the event loop was blocked.
+    """
 
     def __init__(self, step: RunningStep, timeout_ms: int, scope: asyncio.Timeout) -> None:
         self._step = step
@@ -71,5 +84,7 @@ class _CallTimer:
             self._may_extend = False  # the call could not return while the loop was blocked
             self._start()
             return
-        self._scope.reschedule(0)  # first, so that a thread which obeys the signal cannot deliver half a result
+        # Expire the scope before setting the stop signal. Otherwise a thread that obeys the signal could return half a
+        # result in time.
+        self._scope.reschedule(0)
         self._step.stop_shared_signal()

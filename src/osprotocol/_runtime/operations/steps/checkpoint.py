@@ -1,4 +1,9 @@
-"""Loads the checkpoint from which a step continues. It belongs to the step's idempotency key and arguments."""
+"""Loads the checkpoint from which a step continues after an interruption or in a retry of its run.
+
+A *checkpoint* is a value that a long step saves with `current_step().save_checkpoint`. It is stored outside the
+journal, under the step's idempotency key. The step must not continue from it if it was saved by a call with other
+arguments, or if a later step may have undone the saved work. `_runtime/core/pools/checkpoints.py` does the saving.
+"""
 
 from __future__ import annotations
 
@@ -17,35 +22,40 @@ from osprotocol._store.reader import Reader
 
 
 async def load_checkpoint(call: StepCall) -> None:
-    """Give a call its stored checkpoint, or delete one that it must not use. The run's log says which.
+    """Load a call's stored checkpoint into `call.checkpoints`, or delete the checkpoint if the call must not use it.
 
-    This precedes the first try, so that reading `checkpoint` never waits for the database.
+    The run's log says which has happened. This is called before the first try, so that reading
+    `current_step().checkpoint` never waits for the database.
 
     Raises:
-        Unwind, BranchStopped: as `Attempt.pass_boundary`.
+        Unwind, BranchStopped: the run leaves memory, or another branch has failed.
     """
     attempt = call.attempt
     if not attempt.history.markers.has(WHOLE_RUN, SavesCheckpoints(call.name)):
-        return  # no step of this name has stored one, in this run or in one that it continues
+        return  # no step of this name has stored a checkpoint, in this run or in a run that it continues
     step_key = call.idempotency_key
-    await attempt.pass_boundary(call.branch, durable=True)  # so that the read finds all that has run since
+    # Commit first, so that the query sees every step that has run since the checkpoint and may have undone it.
+    await attempt.pass_boundary(call.branch, durable=True)
     query = partial(_read, step_key, attempt.claim.state)
-    rows, reason = await find(attempt, call.branch, query, is_long=True, for_outcome=False)
+    rows, discard_reason = await find(attempt, call.branch, query, is_long=True, for_outcome=False)
     if not rows:
         return
     if not all(is_checkpoint_of(row, call) for row in rows):
-        reason = "it was saved by a call with other arguments or defaults"
-    checkpoint = f"its checkpoint of {to_iso(max(row.saved_at for row in rows))}"
-    if reason is None:
+        discard_reason = "it was saved by a call with other arguments or defaults"
+    description = f"its checkpoint of {to_iso(max(row.saved_at for row in rows))}"
+    if discard_reason is None:
         call.begin_checkpoints({row.call_key: row.value for row in rows})
-        attempt.claim.log("info", f"step {call.name} continues from {checkpoint}", (call.name, call.position))
+        attempt.claim.log("info", f"step {call.name} continues from {description}", (call.name, call.position))
     else:
         delete_stored(attempt.journal, step_key)
-        text = f"step {call.name} starts over, and discards {checkpoint}: {reason}"
+        text = f"step {call.name} starts over, and discards {description}: {discard_reason}"
         attempt.claim.log("warning", text, (call.name, call.position))
 
 
 def _read(step_key: str, run: RunState, reader: Reader) -> tuple[list[CheckpointRow], str | None]:
-    """Return the stored checkpoints of a step, and why their work may have been undone."""
+    """Return the stored checkpoints of a step, and why their work may have been undone, or None if it still stands.
+
+    There are several rows only for the step of an agent, which has a checkpoint for each tool call.
+    """
     rows = checkpoints_of_step(reader, step_key)
     return rows, next(filter(None, (reason_to_start_over(reader, row, run) for row in rows)), None)

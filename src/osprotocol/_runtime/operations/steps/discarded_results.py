@@ -1,6 +1,12 @@
-"""Tells a retry's log that it repeats a step whose result was discarded, because the step had seen its stop signal.
+"""Warns in the log of a retried run that it repeats a step whose result was discarded.
 
-`Try.ending` discards such a result, and a late result with ``finished: false`` records that. The value is never stored.
+If a step returns after it has seen its stop signal (`current_step().cancelled`), its result may cover only part of the
+work. `Try` then discards the value, and journals only a late result with ``finished: false``. A retry of the run
+executes the step again, although the step may have done all of its work, so the user should know.
+
+There is one function for each moment at which this can become known: when the step begins again, when a person retries
+the run, and when a slow thread returns after the retry has begun. All three use the same text, so that the warning
+appears only once.
 """
 
 from __future__ import annotations
@@ -23,18 +29,22 @@ def _warning(name: str | None, position: str) -> str:
 
 def warn_before_repeating(call: StepCall) -> None:
     """Add a warning to the run's log if an earlier attempt has discarded a result of the step that begins now."""
-    for step in call.attempt.history.discarded_results:
-        is_same_call = step.position == call.position or step.digest == call.digest
-        if step.name == call.name and is_same_call:
-            call.attempt.claim.warn_once(_warning(step.name, step.position))
+    for discarded in call.attempt.history.discarded_results:
+        is_same_call = discarded.position == call.position or discarded.digest == call.digest
+        if discarded.name == call.name and is_same_call:
+            call.attempt.claim.warn_once(_warning(discarded.name, discarded.position))
 
 
 def warnings_for_retry(kept: History) -> list[str]:
     """Return the warnings for a manual retry: one for each discarded result whose step it has no outcome for."""
-    with_outcome = (record for record in (*kept.recorded.values(), *kept.reusable) if record.completed is not None)
-    settled = {(record.name, record.position) for record in with_outcome} if kept.discarded_results else set()
+    records_with_outcome = (
+        record for record in (*kept.recorded.values(), *kept.reusable) if record.completed is not None
+    )
+    steps_with_outcome = (
+        {(record.name, record.position) for record in records_with_outcome} if kept.discarded_results else set()
+    )
     discarded = ((step.name, step.position) for step in kept.discarded_results)
-    return [_warning(name, position) for name, position in discarded if (name, position) not in settled]
+    return [_warning(name, position) for name, position in discarded if (name, position) not in steps_with_outcome]
 
 
 def warn_earlier_retry(call: StepCall) -> None:
@@ -47,6 +57,7 @@ def warn_earlier_retry(call: StepCall) -> None:
         if retry is None or transaction.rows("log_with_message", retry.key, text):
             return
         record = read_journal(transaction.journal(retry.key)).recorded.get(call.position)
+        # A retry that keeps the step's failure does not execute the step again.
         has_kept_failure = record is not None and record.failure is not None
         if not has_kept_failure:
             transaction.log(LogRow(retry.key, transaction.now, "warning", text, retry.attempt))
@@ -55,7 +66,10 @@ def warn_earlier_retry(call: StepCall) -> None:
 
 
 def _retry_of(transaction: Transaction, stopped: RunState) -> RunState | None:
-    """Return the run in which the next attempt after a stopped one has begun; None if none has."""
+    """Return the run in which the next attempt after `stopped` has begun; None if no such attempt has begun.
+
+    That is the same run after an automatic retry, and its successor after a manual retry.
+    """
     state = transaction.state(stopped.key)
     if state.attempt > stopped.attempt:
         return state

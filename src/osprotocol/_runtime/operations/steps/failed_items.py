@@ -1,7 +1,11 @@
-"""Says which item of a `ctx.map` or `ctx.gather` a failed call belongs to. Only failures get here.
+"""Describes which item of a `ctx.map` or `ctx.gather` a failed step or child run belongs to.
 
-The text is stored with the failure, and the workflow's exception gets its note from that record. So the note is the
-same on replay, and the failures that releases up to 0.5.0 recorded have none: their code may have passed on the notes.
+When one call among thousands fails, the error should say which. The text has the item's index in each enclosing
+*fan-out* (a map or a gather) and an excerpt of the arguments. It is computed only for failures.
+
+The text is stored with the failure, and the exception that the workflow receives gets its note from that record. So the
+note is the same on replay. Failures that releases up to 0.5.0 recorded get no note, because the workflow may have
+passed the notes on to a step, whose arguments must not change.
 """
 
 from __future__ import annotations
@@ -23,17 +27,18 @@ from osprotocol.errors._wording import child_failure
 from osprotocol.workflow import Workflow
 
 _ITEM_CHARACTERS = 60
+"""The length after which the `repr` of an item is cut off."""
 
 
 def item_of_step(call: StepCall) -> list[str]:
-    """Return the text that names the item of a step, in a list that is empty outside of a fan-out."""
+    """Return a list with the text that names the item of a step; an empty list outside of a fan-out."""
     return _item_of(call.branch, call.definition.function, (call.arguments.args, call.arguments.kwargs))
 
 
 def item_of_child(branch: Branch, workflow: Workflow[..., Any], arguments: CallArguments) -> list[str]:
-    """Return the text that names the item of a child run, in a list that is empty outside of a fan-out."""
-    given, kwargs = arguments
-    function, args = _function_call(workflow, given)
+    """Return a list with the text that names the item of a child run; an empty list outside of a fan-out."""
+    passed_args, kwargs = arguments
+    function, args = _function_call(workflow, passed_args)
     return _item_of(branch, function, (args, kwargs))
 
 
@@ -45,47 +50,58 @@ def _function_call(workflow: Workflow[..., Any], args: tuple[Any, ...]) -> tuple
 
 
 def item_repr(mapped: Callable[..., Any], item: Any, error: Exception) -> str:
-    """Return the text of a failed item in a `PartialFailureError`, which is stored if that ends the run.
+    """Return the text of a failed item for a `PartialFailureError`, which is stored if that error ends the run.
 
-    An encrypted item has only the name of its class: a ciphertext would differ in each replay.
+    An item that has to be stored encrypted is shown only by the name of its class, because a ciphertext would differ in
+    each replay.
+
+    Args:
+        mapped: the step, task or workflow that was passed to `ctx.map`.
+        item: the item for which it has failed.
+        error: the failure.
     """
     if starts_runs(mapped):
         function, args = _function_call(*workflow_call(mapped, (item,), {})[:2])
     else:
         function, args, _ = unpacked(mapped, (item,), {})
-    # Releases up to 0.5.0 recorded no items, and their code may have passed on the text.
+    # Releases up to 0.5.0 recorded no items and always used the `repr`. The workflow may have passed that text on to a
+    # step, so it has to stay the same on replay.
     is_old_failure = isinstance(error, StepFailedError | ChildFailedError) and not failed_items_of(error)
     if not is_old_failure and is_last_encrypted(function, args):
         return placeholder(item)
     try:
         text = repr(item)
-    except Exception as failed:  # noqa: BLE001 - the user's code may raise anything
-        text = f"(its text cannot be had: {type(failed).__name__})"
+    except Exception as repr_error:  # noqa: BLE001 - the user's code may raise anything
+        text = f"(its text cannot be had: {type(repr_error).__name__})"
     return text if len(text) <= _ITEM_CHARACTERS else f"{text[:_ITEM_CHARACTERS]}…"
 
 
 def outcome_with_item(outcome: str, branch: Branch, workflow: Workflow[..., Any], arguments: CallArguments) -> str:
-    """Return the JSON of a child run's outcome. That of a failure names its item, and the child's own."""
-    facts = decode(outcome)
-    error = facts["error"] or {}
+    """Return the JSON of a child run's outcome, with the child's item added if the child has failed.
+
+    If the child has failed at an item of its own fan-out, the text names that item too.
+    """
+    outcome_fields = decode(outcome)
+    error = outcome_fields["error"] or {}
     has_lost_race = error.get("type") == Withdrawn.__name__
-    if facts["status"] == "completed" or has_lost_race:
+    if outcome_fields["status"] == "completed" or has_lost_race:
         return outcome
-    parts = item_of_child(branch, workflow, arguments)
-    if inner := items_in(error.get("details")):
-        # By this wording, a server recognizes what it has to hide from those who may not see the child's workflow.
-        parts.append(child_failure(facts["runId"], workflow.name, f"failed at {inner[0]}"))
-    if not parts:
+    texts = item_of_child(branch, workflow, arguments)
+    if inner_items := items_in(error.get("details")):
+        # The server recognizes this wording, and hides the text from users who may not see the child's workflow.
+        texts.append(child_failure(outcome_fields["runId"], workflow.name, f"failed at {inner_items[0]}"))
+    if not texts:
         return outcome
-    return encode({**item_fields([cut("; ".join(parts), limits.ERROR_CHARACTERS)]), **facts})
+    return encode({**item_fields([cut("; ".join(texts), limits.ERROR_CHARACTERS)]), **outcome_fields})
 
 
 def item_fields(items: list[str]) -> dict[str, Any]:
-    """Return the fields with which the record of a failure names its item."""
+    """Return the fields to add to the record of a failure so that it names its items; an empty dict without items."""
     return {"details": item_details(items)} if items else {}
 
 
 def _item_of(branch: Branch, function: Callable[..., Any], arguments: CallArguments) -> list[str]:
+    """Return a list with the text that names the item of a call in a branch; an empty list outside of a fan-out."""
     indexes = _indexes_of(branch)
     if not indexes:
         return []
@@ -101,6 +117,7 @@ def _indexes_of(branch: Branch) -> list[int]:
     indexes: list[int] = []
     while branch.group is not None and branch.parent is not None:
         if branch.group.indexes is not None:
+            # A prefix ends with the number of the branch in its group, from 1: ``"3.2."`` is the second branch.
             number = int(branch.own_prefix.split(".")[-2])
             indexes.insert(0, branch.group.indexes[number - 1])
         branch = branch.parent

@@ -1,4 +1,14 @@
-"""How a failed step is recorded, and which exception its workflow receives."""
+"""Converts between the error with which a step fails for good and the JSON record of that failure.
+
+`record_of_failure` writes the record, and `failure_of` builds the exception that the workflow receives from it. The
+first pass uses both, so the workflow gets the same exception as on replay. That is a `StepFailedError`, unless the step
+has timed out, has exceeded its budget, declares the error's class with ``raises=``, or has a codec that stores the
+error.
+
+Some keys of the record need a word: ``terminal`` rules out an automatic retry of the run, ``raises`` has the names of
+the error's class and of the declared class that it matches, ``own`` has what the step's codec returned for the error,
+and `SHARED` has the step's changes to objects that it shares with an agent.
+"""
 
 from __future__ import annotations
 
@@ -32,42 +42,49 @@ from osprotocol.errors import (
 from osprotocol.protocol.retry import RetryLater
 
 _IDLE_MS = "idleTimeoutMs"
-"""The field in which the failure of a step has the idle timeout that ended its last try."""
+"""The key under which the record of a failure has the idle timeout that ended the last try, in milliseconds."""
 
 
 def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]:
-    """Return the record of the error with which a step fails for good."""
+    """Return the JSON data that records the error with which a step fails for good, after `attempts` tries.
+
+    If a declared exception has parts that cannot be stored, the run gets a warning. In a strict workflow, the step
+    fails with an `InvalidValueError` instead.
+    """
     info = _facts_of(call, error, attempts)
     if isinstance(error, Withdrawn):
-        return info  # never delivered to code: `ctx.host` recognizes it by its name
+        return info  # no code waits for this failure; `ctx.host` recognizes it by the name of its class
     info |= call.excerpt(attempts) | item_fields(item_of_step(call))
+    # A budget error comes from the engine and not from the function, so the step's codec does not apply.
     codec = None if isinstance(error, BudgetExceededError) else call.definition.options.codec
     if isinstance(codec, SharingCodec):
         with suppress(WorkflowDefinitionError):  # the attempt fails with this error anyway
             info |= {} if (changes := codec.changes()) is None else {SHARED: changes}
-    if codec is not None and (own := codec.dump_error(error)) is not None:
-        info["own"] = own
+    if codec is not None and (codec_data := codec.dump_error(error)) is not None:
+        info["own"] = codec_data
         return info
-    lost: list[str] = []
-    kept = _record_of_declared(error, (*call.definition.options.raises, BudgetExceededError), lost)
-    if lost:
-        what = f"{type(error).__name__} of step {call.name!r}"
-        text = f"{what} loses {', '.join(dict.fromkeys(lost))}, which cannot be stored; see StepCodec.dump_error"
+    lost_parts: list[str] = []
+    declared_fields = _record_of_declared(error, (*call.definition.options.raises, BudgetExceededError), lost_parts)
+    if lost_parts:
+        subject = f"{type(error).__name__} of step {call.name!r}"
+        text = (
+            f"{subject} loses {', '.join(dict.fromkeys(lost_parts))}, which cannot be stored; see StepCodec.dump_error"
+        )
         if call.attempt.claim.workflow.strict and codec is None:
             return {**info, "type": InvalidValueError.__name__, "message": text, "terminal": True}
         call.attempt.claim.warn_once(text)
-    return info | kept
+    return info | declared_fields
 
 
 def _facts_of(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]:
-    """Return what people and retries need to know about a failure."""
+    """Return the fields that every failure has, for people and for the decision whether to retry the run."""
     info = {**error_info(error), "attempts": attempts}
     if call.remark is not None:
         info["message"] = f"{info['message']} ({call.remark})"
     if call.key is not None:
         info[KEY] = call.key
-    is_used_up = call.definition.options.at_most_once and not call.is_unstarted
-    if isinstance(error, TerminalError | BudgetExceededError) or is_used_up or debugger.is_quit(error):
+    must_not_repeat = call.definition.options.at_most_once and not call.is_unstarted
+    if isinstance(error, TerminalError | BudgetExceededError) or must_not_repeat or debugger.is_quit(error):
         info["terminal"] = True
     if isinstance(error, RetryLater):
         info[RETRY_AFTER] = error.after_ms
@@ -76,85 +93,101 @@ def _facts_of(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]
     return info
 
 
-def failure_of(call: StepCall, info: dict[str, Any], copy: BaseException | None = None) -> Exception:
+def failure_of(call: StepCall, info: dict[str, Any], redacted_error: BaseException | None = None) -> Exception:
     """Return the exception that a failed step raises, which is the same on the first pass and on replay.
 
-    `copy` is what the step has just raised, redacted, for the log of the worker.
+    `redacted_error` is what the step has just raised, redacted, for the log of the worker.
     """
     failure: Exception | None = None
     options, run_id = call.definition.options, info.get(RUN, call.attempt.claim.id)
-    is_old = first_release.recorded_failure(info)  # judged by the record: a new child run may have inherited it
-    if is_old:
+    # The record decides, and not the age of the run, because a new child run may have inherited an old record.
+    is_from_first_release = first_release.recorded_failure(info)
+    if is_from_first_release:
         failure = first_release.declared_error(options.raises, info)
     elif "raises" in info:
-        rebuilt = partial(declared_error, (*options.raises, BudgetExceededError))
-        failure = load(call.attempt, call.position, f"error of step {call.name}", rebuilt, info)
+        rebuild = partial(declared_error, (*options.raises, BudgetExceededError))
+        failure = load(call.attempt, call.position, f"error of step {call.name}", rebuild, info)
     if SHARED in info and isinstance(options.codec, SharingCodec):
         load(call.attempt, call.position, f"change by step {call.name}", options.codec.replay, info[SHARED])
     if options.codec is not None and "own" in info:
-        what = f"error of step {call.name}"
-        failure = load(call.attempt, call.position, what, options.codec.load_error, info["own"])
+        description = f"error of step {call.name}"
+        failure = load(call.attempt, call.position, description, options.codec.load_error, info["own"])
     if failure is None and info.get("code") == StepTimedOutError.code:
         failure = _timeout_error(call, run_id, info)
     if failure is None:
         failure = StepFailedError(run_id, call.name, info["type"], info["message"], info["attempts"], call.position)
-        if is_old:
+        if is_from_first_release:
             first_release.restore_text(failure)
     cause = RecordedTraceback(info["traceback"]) if info.get("traceback") else None
     if cause is not None:
-        failed_steps[cause] = FailedStep(call.name, info["type"], info["message"], copy)
-    BaseException.__setattr__(failure, "__cause__", cause)  # also for a frozen dataclass
+        failed_steps[cause] = FailedStep(call.name, info["type"], info["message"], redacted_error)
+    BaseException.__setattr__(failure, "__cause__", cause)  # this works for a frozen dataclass too
     call.attempt.local(RequestedDelays).note(call.position, info)
+    # If the exception ends the attempt, these say which step has caused that, and whether the run may be retried.
     vars(failure).update(__osp_position__=call.position, __osp_terminal__=bool(info.get("terminal")))
     note_items(failure, items_in(info.get("details")))
     return failure
 
 
 def _timeout_error(call: StepCall, run_id: str, info: dict[str, Any]) -> StepTimedOutError | None:
-    """Return the error of a step that has timed out; None if it has no timeout, and only passed such an error on."""
+    """Rebuild the error of a step that has timed out. Return None if the step has no timeout of its own.
+
+    In that case, the step has only passed on a `StepTimedOutError` from elsewhere.
+    """
     if _IDLE_MS in info:
         return StepTimedOutError._idle(run_id, call.name, info[_IDLE_MS])
     timeout = call.definition.options.timeout
     return None if timeout is None else StepTimedOutError(run_id, call.name, timeout.ms)
 
 
-def _record_of_declared(error: Exception, declared: tuple[type[Exception], ...], lost: list[str]) -> dict[str, Any]:
-    """Return the fields to add to the failure record for an exception; none unless `raises=` declares it.
+def _record_of_declared(
+    error: Exception, declared: tuple[type[Exception], ...], lost_parts: list[str]
+) -> dict[str, Any]:
+    """Return the fields that store an exception of a `declared` class; an empty dict for any other exception.
 
-    The names of its parts that cannot be stored are added to `lost`.
+    The names of the exception's parts that cannot be stored are appended to `lost_parts`.
     """
-    kind = next((kind for kind in declared if isinstance(error, kind)), None)
-    if kind is None:
+    declared_class = next((declared_class for declared_class in declared if isinstance(error, declared_class)), None)
+    if declared_class is None:
         return {}
-    return {"raises": [name_of(type(error)), name_of(kind)], **dump_exception(error, lost)}
+    return {"raises": [name_of(type(error)), name_of(declared_class)], **dump_exception(error, lost_parts)}
 
 
 def declared_error(declared: tuple[type[Exception], ...], info: dict[str, Any]) -> Exception | None:
-    """Rebuild the exception of a record. Return None if the step no longer declares it.
+    """Rebuild the declared exception that a record stores. Return None if the step no longer declares its class.
 
-    If its own class is unknown or cannot be instantiated, the declared class is used.
+    If the exception's exact class is unknown or cannot be instantiated, the declared base class is used.
     """
-    own, base = (subclass_named(name, *declared) for name in info["raises"])
+    exact_class, base_class = (subclass_named(name, *declared) for name in info["raises"])
     if "fields" not in info:
-        return _of_second_release(own or base, base, info)
-    error = None if own is None else load_exception(own, info)
-    return load_exception(base, {**info, "text": info["message"]}) if error is None and base is not None else error
+        return _of_second_release(exact_class or base_class, base_class, info)
+    error = None if exact_class is None else load_exception(exact_class, info)
+    return (
+        load_exception(base_class, {**info, "text": info["message"]})
+        if error is None and base_class is not None
+        else error
+    )
 
 
-def _of_second_release(kind: Any, base: Any, info: dict[str, Any]) -> Exception | None:
-    """Rebuild it as release 62416b8 did, since its text may have been passed to a step.
+def _of_second_release(error_class: Any, base_class: Any, info: dict[str, Any]) -> Exception | None:
+    """Rebuild an exception from a record of release 62416b8, exactly as that release did.
 
-    If it cannot be instantiated or printed that way, use a class that has the recorded message.
+    The workflow may have passed the exception's text to a step, so the text must not change. If `error_class` cannot be
+    instantiated or printed that way, use a class that has the recorded message. Return None if no class works.
     """
-    if kind is None:
+    if error_class is None:
         return None
     try:
-        error: Exception = kind.__new__(kind, *info["args"])
+        error: Exception = error_class.__new__(error_class, *info["args"])
     except TypeError:
-        return None if base in (None, kind) else _of_second_release(with_text(base, info["message"]), None, info)
+        return (
+            None
+            if base_class in (None, error_class)
+            else _of_second_release(with_text(base_class, info["message"]), None, info)
+        )
     error.__dict__.update(info.get("attributes", {}))
     try:
         str(error)
     except Exception:  # noqa: BLE001 - the user's code may raise anything
-        return _of_second_release(with_text(kind, info["message"]), None, info)
+        return _of_second_release(with_text(error_class, info["message"]), None, info)
     return error

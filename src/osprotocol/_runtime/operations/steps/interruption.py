@@ -1,4 +1,10 @@
-"""Handles Ctrl-C and SIGTERM, which a terminal or a platform also sends to the subprocesses of steps."""
+"""Recognizes step failures that are caused by the worker's own shutdown.
+
+A terminal sends Ctrl-C, and a platform may send SIGTERM, to the subprocesses of steps as well as to the worker. A step
+then fails only because the worker is stopping. Such a try must not count as a failure; the next worker executes the
+step again. The subprocess may get its signal first, so a try that looks terminated waits briefly for the worker's
+signal.
+"""
 
 from __future__ import annotations
 
@@ -13,16 +19,17 @@ from osprotocol._runtime.redacted_errors import chain_of
 _CHECK_EVERY_S = 0.05
 
 _is_interrupted = False
+"""Whether this process has received a signal to stop. Signal handlers set it before the shutdown begins."""
 
 
 def note_interruption(has_signal: bool = True) -> None:
-    """Note that this process received a signal and exits soon; with False, that its user chose to continue."""
+    """Note that this process has received a signal and exits soon. Pass False if the process continues after all."""
     global _is_interrupted
     _is_interrupted = has_signal
 
 
 def is_interrupted() -> bool:
-    """Return what `note_interruption` has noted."""
+    """Return whether this process has received a signal to stop."""
     return _is_interrupted
 
 
@@ -32,16 +39,20 @@ def is_worker_stopping(attempt: Attempt) -> bool:
 
 
 def may_come_from_sigterm(error: BaseException) -> bool:
-    """Return whether an error, or one of its causes, says that a subprocess was terminated."""
+    """Return whether an error, or one of its causes, suggests that a subprocess was terminated by a signal.
+
+    Examples are a `CalledProcessError` with the exit code of SIGTERM, and a `BrokenProcessPool`. A false positive only
+    delays the step's failure by `STOP_NOTICE_S`; after a false negative, the try may count as a failure.
+    """
     for cause in chain_of(error):
-        code = vars(cause).get("returncode")
-        if isinstance(cause, BrokenExecutor) or (isinstance(code, int) and code in system.STOPPED_EXIT_CODES):
+        exit_code = vars(cause).get("returncode")
+        if isinstance(cause, BrokenExecutor) or (isinstance(exit_code, int) and exit_code in system.STOPPED_EXIT_CODES):
             return True
     return False
 
 
 async def wait_for_stop_notice(attempt: Attempt) -> None:
-    """Wait briefly to see whether the worker stops too. Then the try that a signal has ended does not count."""
+    """Wait until the worker is stopping, but no longer than `STOP_NOTICE_S`."""
     for _ in range(round(STOP_NOTICE_S / _CHECK_EVERY_S)):
         if is_worker_stopping(attempt):
             return

@@ -1,4 +1,12 @@
-"""`TryTimer`: the timeout and the idle timeout of one try. `Countdown` also serves the timeouts of single calls."""
+"""Enforces the timeout and the idle timeout of one try of a step.
+
+The *timeout* counts from the start of the function. The *idle timeout* counts from the step's last checkpoint or report
+of progress. When either expires, `TryTimer` cancels the asyncio task that waits for the step.
+
+A step should not time out for a delay that is not its fault. So a timer starts over after a stop in a debugger, and
+once if other code has blocked the event loop past the deadline of an async step. `call_timeouts.py` also uses
+`Countdown`.
+"""
 
 from __future__ import annotations
 
@@ -12,15 +20,15 @@ from osprotocol._runtime.core.driver import Stall
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 
 _LATE_US = 100 * US_PER_MS
-"""A timer that fires later than this has waited for a blocked loop."""
+"""A timer that fires more than this after its deadline is assumed to have waited for a blocked event loop."""
 
 
 class Countdown:
     """A timer on the worker's clock that can tell whether a debugger or a blocked event loop has used up its time.
 
     Attributes:
-        since: the instant from which it counts, in microseconds.
-        due_at: the instant at which it fires.
+        since: the instant from which the timer counts, in microseconds.
+        due_at: the instant at which the timer fires.
     """
 
     def __init__(self, clock: Clock, ms: int) -> None:
@@ -49,12 +57,19 @@ class Countdown:
         return debugger.is_stopped() or debugger.last_stop() != self._last_debugger_stop
 
     def is_late(self) -> bool:
-        """Return, in `on_due`, whether the event loop was blocked past the deadline."""
+        """Return whether the event loop was blocked past the deadline. This is only meaningful inside `on_due`."""
         return self._clock.now() - self.due_at > _LATE_US
 
 
 class TryTimer:
-    """Cancels the branch that waits for a step when one of its timeouts expires, unless the step returned in time."""
+    """Cancels the branch that waits for a step when one of the step's timeouts expires.
+
+    Args:
+        step: the try to time.
+        branch: the branch whose asyncio task is cancelled.
+        options: the step's options, with its timeouts.
+        stall: measures how long each branch blocks the event loop, while the branch has an entry in `stall.blocked_s`.
+    """
 
     def __init__(self, step: RunningStep, branch: Branch, options: StepOptions, stall: Stall) -> None:
         self._branch, self._blocked_s = branch, stall.blocked_s
@@ -65,13 +80,13 @@ class TryTimer:
         ]
 
     def start(self) -> None:
-        """Start the timer, as the function starts."""
+        """Start counting. Call this when the function starts."""
         self._blocked_s[self._branch] = 0.0
         for deadline in self._deadlines:
             deadline.start()
 
     def cancel(self) -> None:
-        """Stop the timer, as the try has ended."""
+        """Stop counting. Call this when the try has ended."""
         self._blocked_s.pop(self._branch, None)
         for deadline in self._deadlines:
             deadline.cancel()
@@ -85,7 +100,7 @@ class _Deadline:
         self._ms, self._is_idle = ms, is_idle
         self._clock = step.run.owner.clock
         self._countdown = Countdown(self._clock, ms)
-        self._may_extend = step.slots is None  # once, and only for a step that runs on the event loop
+        self._may_extend = step.slots is None
 
     def start(self) -> None:
         self._count_from(self._clock.now())
@@ -98,7 +113,9 @@ class _Deadline:
         self._countdown.start(since, self._fire)
 
     def _fire(self) -> None:
+        """Time the step out, unless it has returned in time or there is a reason to count again."""
         step, countdown = self._step, self._countdown
+        # A thread or process may have returned in time, although the event loop has not received its result yet.
         has_returned_in_time = step.returned_at is not None and step.returned_at <= countdown.due_at
         if has_returned_in_time or step.timeout_error is not None:
             return
@@ -106,7 +123,8 @@ class _Deadline:
             self.start()  # a retry would execute the step a second time, beside the one at the breakpoint
         elif self._is_idle and step.active_at > countdown.since:
             self._may_extend = step.slots is None
-            self._count_from(step.active_at)  # here, so that a save does not have to wake the event loop
+            # The deadline moves only now, so that a report of activity does not have to wake the event loop.
+            self._count_from(step.active_at)
         elif self._may_extend and self._has_waited_for_loop():
             self._may_extend = False  # an async step cannot return while the loop is blocked
             self.start()
@@ -116,7 +134,11 @@ class _Deadline:
             self._branch.task.cancel()  # `Try` takes this back, and raises `step.timeout_error`
 
     def _has_waited_for_loop(self) -> bool:
-        """Return whether other code has blocked the event loop past the deadline."""
+        """Return whether other code has blocked the event loop past the deadline.
+
+        A step that has itself blocked the loop for more than half of its timeout is held responsible, and gets no more
+        time.
+        """
         blocked_by_step_ms = (self._blocked_s[self._branch] - self._blocked_before_s) * 1_000
         is_own_fault = blocked_by_step_ms > self._ms / 2
         return not is_own_fault and self._countdown.is_late()
