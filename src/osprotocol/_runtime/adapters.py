@@ -1,12 +1,16 @@
-"""What an adapter for an agent framework can know and do. `agents/` imports nothing else of the runtime.
+"""The runtime's interface for the adapters of agent frameworks. `agents/` imports nothing else of the runtime.
 
-- `workflow_run()` is the run whose code or step executes here.
-- `current_host()` is the `ctx.host` around that code. It looks up what the journal has, as `PastOperation`.
-- `call_as_step` makes a step, and `as_agent_step` opens a running one to its adapter.
-- `storage_in_step` and `storage_in_code` keep the record of a tool call.
-- `ParallelCalls` holds the error of a tool call back until the steps beside it have ended.
+An adapter makes an agent durable by turning its model and tool calls into steps. The agent runs as *hosted code*:
+inside `ctx.host`, which lets it create its own asyncio tasks. This facade never exposes the attempt or its records, so
+the runtime can change without the adapters. If an adapter needs more, add an operation here.
 
-Nothing here hands out the attempt, its parts or its records. If an adapter needs more, add an operation.
+- `workflow_run` returns the current run, and `current_host` the enclosing `ctx.host`. Both can look up records.
+- `call_as_step` executes a call as a step, and `as_agent_step` lets an adapter control the running step.
+- `storage_in_step` and `storage_in_code` store the record of a tool call.
+- `ParallelCalls` delays the error of a tool call until the concurrent steps have ended.
+
+A *verdict* is the recorded rule for a tool call, such as to allow it or to ask a person. *Parts* are the output that a
+step streams, such as tokens. The *content* of an operation is the data that it is about, such as a prompt.
 """
 
 from __future__ import annotations
@@ -67,40 +71,40 @@ _SKIPPED_ANSWER = AcceptAs(SKIPPED_ANSWER, None)
 
 
 def workflow_run() -> WorkflowRun | None:
-    """Return the run whose code or step executes here; None elsewhere."""
+    """Return the run whose workflow code or step is executing, or None outside a run."""
     attempt = executing_attempt.get()
     return None if attempt is None else WorkflowRun(attempt)
 
 
 class WorkflowRun:
-    """The current pass through the code of a run."""
+    """An adapter's view of the current pass through a run's code."""
 
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
 
     @property
     def is_gone(self) -> bool:
-        """Whether the run no longer runs here."""
+        """Whether this pass is over, for example because the run was parked or another worker has claimed it."""
         return self._attempt.claim.is_over
 
     @property
     def key_prefix(self) -> str:
-        """What the idempotency keys of its steps begin with. A fork has another."""
+        """The prefix of the idempotency keys of the run's steps. A fork has a different prefix."""
         return self._attempt.claim.state.root_of_steps
 
     @property
     def retry_id(self) -> str:
-        """A text that is the same in every pass until the run is retried."""
+        """An id that is the same in every pass until the run is retried."""
         return f"{self._attempt.claim.id} {self._attempt.history.retry_event}"
 
     @property
     def has_more_to_replay(self) -> bool:
-        """Whether the journal has an operation that the code has yet to call, or to get the outcome of."""
+        """Whether the journal has an operation that the code has yet to call, or whose outcome it has yet to get."""
         return self._attempt.cursor.expected is not None
 
     @property
     def has_new_outcome(self) -> bool:
-        """Whether the code has got an outcome that no earlier pass had."""
+        """Whether the code has received an outcome that no earlier pass had."""
         return self._attempt.journal.has_new_outcome
 
     @property
@@ -110,12 +114,12 @@ class WorkflowRun:
 
     @property
     def may_lack_verdicts(self) -> bool:
-        """Whether a release up to 0.2.0, which stored none, may have executed a part of the run."""
+        """Whether a release up to 0.2.0, which stored no verdicts, may have executed a part of the run."""
         return not counts_generated_values(self._attempt.history, self._attempt.claim.state)
 
     @property
     def has_budget(self) -> bool:
-        """Whether a budget limits it: its own, or that of a run above it."""
+        """Whether the run is limited by its own budget or by that of an ancestor."""
         return is_limited(self._attempt.claim.state.policy)
 
     def past_operations(self) -> Iterator[PastOperation]:
@@ -123,7 +127,7 @@ class WorkflowRun:
         return _past(self._attempt, self._attempt.history.recorded.values())
 
     def reusable_approvals(self) -> Iterator[PastOperation]:
-        """Yield the approvals that a retry has set aside, and may still reuse."""
+        """Yield the approvals that a retry has removed from their positions, and may still reuse."""
         return _past(self._attempt, self._attempt.history.reusable.with_name("request", "approval"))
 
     def lookahead(self) -> Callable[[], Upcoming] | None:
@@ -133,35 +137,38 @@ class WorkflowRun:
         if branch is None:
             return None
 
-        def look() -> Upcoming:
+        def peek() -> Upcoming:
             position = f"{branch.prefix}{branch.count + 1}"
             first = _past_or_none(attempt, attempt.history.recorded.get(position))
             second = _past_or_none(attempt, attempt.history.recorded.get(after(position)))
             return Upcoming(first, second, attempt.history.has_passed(position))
 
-        return look
+        return peek
 
     def has_lone_verdicts(self) -> bool:
-        """Return whether an earlier pass has left a record that is only a verdict."""
+        """Return whether an earlier pass has stored a verdict on its own, outside the record of a tool call."""
         return self.local(LoneVerdicts).exist_in(self._attempt.history)
 
     def is_passed_by_release(self) -> bool:
-        """Return whether release 0.3.0 went on from here. It left no trace of a call that a guard blocked."""
+        """Return whether release 0.3.0 continued past this point. It did not record calls that a guard blocked."""
         if not self.has_more_to_replay:
             return False
         last = self._attempt.cursor.last_delivered
         return has_only_verdicts_after(self._attempt.history, last, self.local(LoneVerdicts))
 
     def is_begun_by_release(self, running: AgentStep) -> bool:
-        """Return whether a release up to 0.3.0 began a step. It gave the step's key to all calls, and recorded none."""
+        """Return whether a release up to 0.3.0 began an earlier try of a step.
+
+        Those releases gave the step's idempotency key to all tool calls in the step, and recorded none of them.
+        """
         return has_old_try(self._attempt.history, running.position, running.idempotency_key, self.key_prefix)
 
     def local(self, kind: type[T]) -> T:
-        """Return this pass's instance of a class in which an adapter keeps its state."""
+        """Return this pass's instance of a class in which an adapter keeps its state, creating it on first use."""
         return self._attempt.local(kind)
 
     def warn(self, text: str) -> None:
-        """Add a warning to the run's log, unless the log has it."""
+        """Add a warning to the run's log, unless the log already has the same text."""
         self._attempt.claim.warn_once(text)
 
     def fail(self, error: UsageError) -> NoReturn:
@@ -169,15 +176,16 @@ class WorkflowRun:
         raise self._attempt.diagnostics.record(error)
 
     def require_format(self, format: int) -> None:
-        """Keep the run from workers that do not know a format."""
+        """Prevent workers that do not know a journal format (`_lifecycle/formats.py`) from executing the run."""
         self._attempt.write_buffer.require_format(format)
 
     def delay_parking(self, seconds: float) -> Callable[[], None]:
-        """Keep the run in memory for some time, or until the returned function is called."""
+        """Keep the run in memory for up to `seconds`, and return a function that ends the delay early."""
         loop = self._attempt.worker.loop
         end_delay = self._attempt.scheduler.expect(self._attempt.pump, is_busy=True, for_outcome=False)
 
         def release() -> None:
+            # The cancelled timer also serves as a flag, so that the delay ends only once.
             if not timer.cancelled():
                 timer.cancel()
                 loop.call_soon(end_delay)
@@ -186,23 +194,31 @@ class WorkflowRun:
         return release
 
     def send_parts(self, name: str, key: str, parts: Iterable[bytes], *, replaces: bool) -> None:
-        """Send parts that belong to no running step, from any thread. They may replace those of that name and key."""
+        """Stream parts that belong to no running step. Any thread may call this.
+
+        Readers see them as the output of a step called `name` at the position `key`. With `replaces`, readers first
+        discard the earlier parts of that step.
+        """
         attempt = self._attempt
         stream = attempt.worker.running.parts
-        final = StepParts(attempt.journal, name, key, 1)
+        step_parts = StepParts(attempt.journal, name, key, 1)
         for part in parts:
-            final.add(part)
+            step_parts.add(part)
 
         def send() -> None:
             if replaces:
                 stream.discard(StepParts(attempt.journal, name, key, 1), is_replaced=True)
-            if final.sent:
-                stream.end(final)
+            if step_parts.sent:
+                stream.end(step_parts)
 
         attempt.worker.on_loop(send)
 
     def track_changes(self, name: str, root: Any, *, reports_losses: bool) -> ChangeTracker:
-        """Track the data of a live object within a step. A loss is a change that cannot be stored."""
+        """Return a tracker for the changes that the calls within one step make to the object `root`.
+
+        Messages call the object `name`. With `reports_losses`, a change that cannot be stored causes a warning or fails
+        the run. Otherwise nothing is logged, and no failure is recorded.
+        """
         attempt = self._attempt
         track = partial(SharedState, name, root, attempt.caller.scope, is_strict=False, recent=recent_snapshots())
         if not reports_losses:
@@ -210,32 +226,39 @@ class WorkflowRun:
         return track(warn=attempt.claim.warn_once, fail=attempt.diagnostics.record)
 
     def find_variables(self, holders: Iterable[object], libraries: Collection[str]) -> Variables:
-        """Return the run's data that the callbacks in some objects can change. Objects of `libraries` are searched."""
+        """Return the run's variables that the callbacks in `holders` can change.
+
+        `libraries` names the top-level packages whose objects are searched for further callbacks.
+        """
         return VariableSearch(Scope(self._attempt.claim.workflow.function), libraries).find(holders)
 
 
 class Upcoming(NamedTuple):
-    """What the journal has at the next two positions of a branch, and whether an earlier pass went on from here."""
+    """The records at the next two positions of a branch. A field is None if its position has no record."""
 
     first: PastOperation | None
     second: PastOperation | None
     is_passed: bool
+    """Whether an earlier pass continued past the branch's current point."""
 
 
 class ChangeTracker(Protocol):
-    """Records what calls change in a live object, and repeats that for calls that are skipped."""
+    """Records what calls change in a live object, and repeats those changes when a replay skips the calls.
+
+    In each method, `call` is an id that distinguishes concurrent calls. `SharedState` is the implementation.
+    """
 
     async def watch(self, call: str, body: Callable[[], Awaitable[Any]], /) -> Any:
-        """Run a call, and note what it changes."""
+        """Await `body`, note what it changes, and return its result."""
 
     def begin(self, call: str, /) -> None:
-        """Note the start of a call beside which no other runs. That is cheaper than `watch`."""
+        """Note the start of a call that runs alone. This is cheaper than `watch`."""
 
     def record(self, call: str, step_name: str, /) -> dict[str, Any] | None:
-        """Return its changes as JSON data; None if there are none."""
+        """Return the changes of a finished call as JSON data, or None if there are none."""
 
     def apply(self, record: dict[str, Any], *, has_displaced_steps: bool) -> None:
-        """Make recorded changes again."""
+        """Apply the changes that `record` returned. With `has_displaced_steps`, warn of overwritten values."""
 
 
 # ---------------------------------------------------------------------- the journal
@@ -245,11 +268,11 @@ class PastOperation:
     """An operation that an earlier pass has recorded.
 
     Attributes:
-        kind: such as ``step`` or ``request``.
-        name: of the step, or the kind of the request.
-        position: in the code.
-        event_number: of its newest record.
-        format: the newest that the worker knew which recorded it.
+        kind: the kind of operation, such as ``step`` or ``request``.
+        name: the name of the step, or the kind of the request, such as ``approval``.
+        position: the position at which the operation was recorded.
+        event_number: the number of the operation's newest event in the journal.
+        format: the newest journal format that the recording worker knew.
     """
 
     def __init__(self, attempt: Attempt, record: Recorded) -> None:
@@ -263,42 +286,42 @@ class PastOperation:
 
     @property
     def has_outcome(self) -> bool:
-        """Whether the journal says how it ended."""
+        """Whether the journal says how the operation ended."""
         return self._record.completed is not None
 
     @property
     def is_position_kept(self) -> bool:
-        """Whether the journal still has an operation at its position. A retry frees positions."""
+        """Whether the journal still has any operation at this position. A retry frees positions."""
         return self.position in self._attempt.history.recorded
 
     @property
     def is_set_aside(self) -> bool:
-        """Whether a retry has taken it from its position, which another operation may have now."""
+        """Whether a retry has removed this operation from its position, which another operation may have taken."""
         return self._attempt.history.recorded.get(self.position) is not self._record
 
     @property
     def is_from_other_code(self) -> bool:
-        """Whether another version of the workflow began it."""
+        """Whether another version of the workflow began the operation."""
         return self._record.code != self._attempt.claim.workflow.code
 
     @property
     def idempotency_key(self) -> str:
-        """The key of a step."""
+        """The idempotency key of the operation, if it is a step."""
         return self._record.key or f"{self._attempt.claim.state.root_of_steps}:{self.position}"
 
     @property
     def prompt(self) -> str | None:
-        """What people were asked; None if it is no request, or the journal has only its outcome."""
+        """The prompt of a request; None for other operations, or if the journal has only the outcome."""
         if self.kind != "request" or self._record.begun is None:
             return None
         return str(decode(self._record.begun.value)["prompt"])
 
     def has_arguments(self, *arguments: Any) -> bool:
-        """Return whether a step was called with these arguments."""
+        """Return whether the recorded step was called with these positional arguments."""
         return Arguments(arguments, {}).differing(self._record.fingerprint) is None
 
     def adopt_request(self, prompt: str, payload: Any) -> bool:
-        """Return whether a request has asked exactly this. If so, it replays under any rules from now on."""
+        """Return whether the recorded request had this prompt and payload. If so, let it replay under any rules."""
         question = Arguments((prompt, payload), {})
         if question.differing(self._record.fingerprint) is not None:
             return False
@@ -307,11 +330,15 @@ class PastOperation:
 
     @property
     def may_skip_answer(self) -> bool:
-        """Whether a person has accepted that the code ignores the answer for which this step stopped."""
+        """Whether a person has accepted that the code ignores the answer to this step's question."""
         return _SKIPPED_ANSWER in self._record.accepted
 
     def stop_for_skipped_answer(self, instead: str, prompt: str) -> NoReturn:
-        """Stop the run until a person accepts that, and raise `CancelledError`. It works in any thread."""
+        """Stop the run until a person accepts that the code ignores an answer, and raise `CancelledError`.
+
+        `instead` says what the code does in place of asking, and `prompt` is shown to the person. Any thread may call
+        this.
+        """
         attempt = self._attempt
         difference = _WithOwnAdvice(self.position, f"an answer for {self.name}", instead, prompt, {}, _SKIPPED_ANSWER)
 
@@ -323,12 +350,14 @@ class PastOperation:
         raise asyncio.CancelledError(_GONE)
 
     def stop_for_missing_tool(self, tool: str, text: str) -> NoReturn:
-        """Stop the run until its code has the tool of this call again, and raise `CancelledError`."""
+        """Stop the run until its code has this call's tool again, and raise `CancelledError`. People see `text`."""
         self._attempt.stop_for_mismatch(Difference(self.position, f"tool {tool}", "no such tool", text, {}))
         raise asyncio.CancelledError(_GONE)
 
 
 class _WithOwnAdvice(Difference):
+    """A mismatch whose text already includes advice, so that its prompt omits the standard advice."""
+
     @property
     def prompt(self) -> str:
         return self.text
@@ -346,13 +375,19 @@ def _past_or_none(attempt: Attempt, record: Recorded | None) -> PastOperation | 
 
 
 def current_host() -> AgentHost | None:
-    """Return the `ctx.host` whose code or step executes here; None elsewhere."""
+    """Return the `ctx.host` whose code or step is executing, or None outside `ctx.host`."""
     hosted = hosting.get()
     return None if hosted is None else AgentHost(hosted)
 
 
 class NextCall(NamedTuple):
-    """An operation as the current task would call it now, for a look-up. See `about` for its `content`."""
+    """An operation that the current task is about to call, described so that `AgentHost` can look up its record.
+
+    Attributes:
+        operation: the name of the method, such as ``ctx.step``.
+        arguments: the method's arguments, in the order in which `_runtime/hosting/numbering.py` indexes them.
+        content: what the operation is about; see `about`.
+    """
 
     operation: str
     arguments: tuple[Any, ...]
@@ -360,12 +395,12 @@ class NextCall(NamedTuple):
 
     @classmethod
     def of_step(cls, name: str, call: object, content: Any = None) -> NextCall:
-        """Describe a `call_as_step`."""
+        """Describe the step that `call_as_step` would execute for these arguments."""
         return cls("ctx.step", (step(name=name)(_unused), (call,), {}), content)
 
     @classmethod
     def of_host(cls, key: str | None, content: Any = None) -> NextCall:
-        """Describe an inner `ctx.host`."""
+        """Describe a nested `ctx.host`."""
         return cls("ctx.host", (None, key), content)
 
     @classmethod
@@ -375,11 +410,11 @@ class NextCall(NamedTuple):
 
 
 def _unused(call: object) -> None:
-    """Stands for the function of a step where only its name counts."""
+    """Stand in for the function of a step in a lookup, where only the step's name matters."""
 
 
 class AgentHost:
-    """One `ctx.host`, and the `run` that it belongs to."""
+    """An adapter's view of one `ctx.host`. The attribute `run` is the run that it belongs to."""
 
     def __init__(self, hosted: Hosted) -> None:
         self._hosted = hosted
@@ -389,60 +424,73 @@ class AgentHost:
 
     @property
     def is_replaying(self) -> bool:
-        """Whether the journal has undelivered outcomes, or operations here or later that were not called again."""
+        """Whether the journal has undelivered outcomes, or operations in or after this host still to be replayed."""
         return self._numbering.is_replaying
 
     @property
     def was_passed(self) -> bool:
-        """Whether the workflow has gone on after this code."""
+        """Whether an earlier pass continued past the end of the outermost `ctx.host`."""
         return self._numbering.was_passed
 
     @property
     def has_old_steps(self) -> bool:
-        """Whether a release up to 62416b8 began the outermost `ctx.host`. The answer is the same in every pass."""
+        """Whether a 0.1 release (up to commit 62416b8) began the outermost `ctx.host`. It is the same in every pass."""
         return self._numbering.has_old_steps
 
     @property
     def past_names(self) -> Collection[str]:
-        """The names of its `past_operations`."""
+        """The names of the operations that `past_operations` yields."""
         return self._numbering.recorded_names
 
     def past_operations(self, *, with_nested: bool = True) -> Iterator[PastOperation]:
-        """Yield what earlier passes and attempts have called here."""
+        """Yield the operations that earlier passes and attempts have called in this `ctx.host`."""
         for record in self._numbering.records.values():
             if with_nested or group_of(record.position) == self._numbering.position:
                 yield PastOperation(self._attempt, record)
 
     def knows(self, call: NextCall) -> bool:
-        """Return whether the journal has something of a call."""
+        """Return whether the journal has a record of a call, or of anything in it, that no retry has undone."""
         return self._numbering.knows(*call)
 
     def find(self, call: NextCall) -> PastOperation | None:
-        """Return its record, even if a retry has undone it."""
+        """Return the record of a call, even if a retry has undone it, or None if there is none."""
         return _past_or_none(self._attempt, self._numbering.record_of(*call))
 
     def find_replayable(self, call: NextCall) -> list[PastOperation]:
-        """Return its record, or those of the operations in it, as far as this pass can replay or reuse them."""
+        """Return the record of a call, or else those nested in it, if this pass can replay or reuse them."""
         return list(_past(self._attempt, self._numbering.records_of(*call)))
 
     def takes_new_path(self, place: Any, *, is_recorded: bool) -> bool:
-        """Return False if release 0.2.0 may have come to a place. The answer is the same in every pass."""
+        """Return whether an adapter may behave differently from release 0.2.0 at a point in its code.
+
+        The answer is False if a release up to 0.2.0 may have reached that point, and it is the same in every pass.
+        `place` is any data that identifies the point. `is_recorded` says that the journal already has the operation at
+        that point, in which case no new choice of path is stored.
+        """
         return self._numbering.takes_new_path(AdapterPath(digest_of_data(place)), is_recorded=is_recorded)
 
     def label(self, kind: str, content: Any, proposed: str) -> str:
-        """Return the label that something had in earlier passes, or `proposed`. The task is now about its content."""
+        """Return the label that something had in earlier passes, such as the id of an agent's run, or else `proposed`.
+
+        The thing is recognized by its `kind` and `content`. The content also narrows the current task's topic, as in
+        `about`.
+        """
         subject, topic = subject_and_topic(content)
         current_topic.set(topic)
         return self._numbering.label(kind, subject, proposed)
 
     def remember(self, name: str, call: object, make: Callable[[], Any]) -> Any:
-        """Return the JSON data that a function gave when the code first came here."""
+        """Call `make` and record its JSON result, or return the result that an earlier pass recorded for this call."""
         position = self._hosted.branch_for(called(name), call).next_position()
         return decode(recorded_value(self._attempt, position, name, lambda: encode(make())))
 
     @contextmanager
     def exposing(self) -> Iterator[Callable[[], None]]:
-        """Surround a step whose parts may reach the code early. The step calls the function first, in any thread."""
+        """Wrap a step whose parts may reach the hosted code before the step has ended.
+
+        The step calls the yielded function, from any thread, before it passes on a part. A replay gets the parts only
+        from the step's record, so the code's own next operation, and its end, then wait for the end of this block.
+        """
         worker = self._attempt.worker
         ended: asyncio.Future[None] = worker.loop.create_future()
         is_exposed = False
@@ -459,18 +507,22 @@ class AgentHost:
             ended.set_result(None)
 
     async def wait_for_exposed(self) -> None:
-        """Wait for the steps of which the code has seen parts."""
+        """Wait for the end of the steps whose parts the hosted code has seen; see `exposing`."""
         await self._hosted.wait_for_exposed()
 
 
-def watch_library_tasks(notice: Callable[[str], None]) -> None:
-    """Call a function with the name of a library's module whenever that creates a task in hosted code."""
-    on_library_task.append(notice)
+def watch_library_tasks(callback: Callable[[str], None]) -> None:
+    """Register a callback that gets the name of a library's module whenever that creates a task in hosted code."""
+    on_library_task.append(callback)
 
 
 @contextmanager
 def about(content: Any) -> Iterator[None]:
-    """Say what the operation that is awaited in this block is about. That tells equal operations apart."""
+    """Declare the content, such as a prompt, of the operation that is awaited in this block.
+
+    A replay uses the content to distinguish otherwise identical calls. The content also narrows the *topic*, a digest
+    of all enclosing contents. A retry reuses the outcome of an agent's step only for the same topic.
+    """
     subject, topic = subject_and_topic(content)
     outer_subject = subject_of_next.set(subject)
     outer_topic = current_topic.set(topic)
@@ -482,7 +534,11 @@ def about(content: Any) -> Iterator[None]:
 
 
 def as_first_seen(shared: Any) -> Any:
-    """Return a `context` or `deps` as an item of such content: without what tools have changed in it since."""
+    """Return a stand-in for an agent's `context` or `deps`, to be an item of a list that is passed to `about`.
+
+    It is the object's digest when this pass first saw it, so that later changes by tools do not alter the content.
+    Outside a run, and for an immutable value, the argument itself is returned.
+    """
     attempt = executing_attempt.get()
     if attempt is None or kind_of(shared) == "atom":
         return shared
@@ -502,13 +558,24 @@ async def call_as_step(
     content: Any,
     **options: Any,
 ) -> Any:
-    """Execute or replay a step with its changes to `shared` objects. Its retries obey a provider's ``Retry-After``."""
-    attempt = executing_attempt.get()
-    sharing = None if shared is None or attempt is None else SharingCodec(attempt, name, shared, codec)
+    """Execute or replay `body` as a step, and return its result. Retries obey a provider's ``Retry-After``.
 
+    Args:
+        name: the name of the step.
+        call: JSON data that distinguishes this call from others of that name. It must be the same on replay.
+        body: makes the call.
+        codec: stores the result and errors; None for JSON.
+        shared: live objects by name. The step's changes to them are recorded, and repeated on replay.
+        content: what the call is about, or None; see `about`.
+        **options: the options of `@step`.
+    """
+    attempt = executing_attempt.get()
+    sharing_codec = None if shared is None or attempt is None else SharingCodec(attempt, name, shared, codec)
+
+    # `call` is passed only so that it becomes a part of the step's identity.
     async def run(call: object) -> Any:
         try:
-            return await (body() if sharing is None else sharing.watched(body))
+            return await (body() if sharing_codec is None else sharing_codec.watched(body))
         except Exception as error:
             delay_us = None if attempt is None else delay_us_of(error, shown_now(attempt.worker.clock))
             if delay_us:
@@ -518,10 +585,10 @@ async def call_as_step(
     run.__module__, run.__qualname__ = _STEP_ORIGIN
     with nullcontext() if content is None else about(content):
         vars(run)[TOPIC] = current_topic.get()
-        marked = step(name=name, codec=sharing or codec, **options)(run)
-        if sharing is None:
-            return await current_context().step(marked, call)
-        return await sharing.around(lambda: current_context().step(marked, call))
+        step_function = step(name=name, codec=sharing_codec or codec, **options)(run)
+        if sharing_codec is None:
+            return await current_context().step(step_function, call)
+        return await sharing_codec.around(lambda: current_context().step(step_function, call))
 
 
 def stopped_turn_name(name: str) -> str:
@@ -530,42 +597,42 @@ def stopped_turn_name(name: str) -> str:
 
 
 def is_stopped_turn_name(name: str) -> bool:
-    """Return whether a name is that of such a step."""
+    """Return whether a step's name was made by `stopped_turn_name`."""
     return name.startswith(STOPPED_TURN)
 
 
 class AgentStep(Protocol):
-    """A running step, as its adapter controls it."""
+    """The members of a running step that its adapter may use. `RunningStep` is the implementation."""
 
     name: str
     position: str
 
     @property
     def on_limited_call(self) -> Callable[[str, Limit], None] | None:
-        """What `watch_limited_calls` was given."""
+        """The callback that was passed to `watch_limited_calls`, if any."""
 
     def watch_limited_calls(self, guard: Callable[[str, Limit], None]) -> None:
-        """Call a function with the name and limit of each step that its code is about to call as a plain function."""
+        """Call `guard` with the name and limit of each limited step that this step is about to call directly."""
 
     @property
     def idempotency_key(self) -> str:
-        """As in `current_step()`."""
+        """The value of `current_step().idempotency_key`."""
 
     def use_keys(self, find_key: Callable[[], str]) -> None:
-        """Take that key from a function."""
+        """Make `idempotency_key` return the result of `find_key` instead of the step's own key."""
 
     def send_part(self, part: bytes, draft: object = None) -> None:
-        """Send checked JSON, perhaps as part of a draft."""
+        """Stream a part, which must be valid JSON. Pass any object as `draft` to be able to `withdraw` the part."""
 
     def withdraw(self, draft: object) -> None:
-        """Withdraw the parts of a draft."""
+        """Withdraw the parts that were sent with this `draft`."""
 
     def discard_parts_of(self, position: str) -> None:
-        """Tell readers that this step repeats an earlier one of its name."""
+        """Make readers discard the parts of the step with the same name at `position`, which this step repeats."""
 
 
 def as_agent_step(running: CurrentStep | None) -> AgentStep | None:
-    """Return a step for its adapter to control; None unless a worker in this process executes it."""
+    """Return a step for its adapter to control, or None unless a worker in this process executes the step."""
     return running if isinstance(running, RunningStep) else None
 
 
@@ -573,10 +640,10 @@ class TimedCalls(Protocol):
     """Gives each call within a step a timeout of its own, which the step's code may catch."""
 
     async def run(self, call: Callable[[], Awaitable[T]]) -> T:
-        """Make a call, and raise `StepTimedOutError` if it takes too long."""
+        """Make a call and return its result. Raise `StepTimedOutError` if it takes too long."""
 
     def note_failure(self) -> None:
-        """Note that the step fails. After a timeout, it then counts as cut off."""
+        """Note that the step is failing. If one of its calls has timed out, the step then counts as cut off."""
 
 
 def call_timeouts_of(running: CurrentStep, timeout_ms: int) -> TimedCalls:
@@ -586,7 +653,7 @@ def call_timeouts_of(running: CurrentStep, timeout_ms: int) -> TimedCalls:
 
 
 def warn_if_dollars_count(running: CurrentStep, text: str) -> None:
-    """Add a warning to the log of a step's run, if that may have a budget in dollars."""
+    """Add a warning to the log of a step's run, if a budget in dollars may apply to that run."""
     if isinstance(running, RunningStep):
         policy = parse_policy(running.run.state.policy)
         if policy.budget_usd is not None or policy.shares_budget:
@@ -597,37 +664,45 @@ def warn_if_dollars_count(running: CurrentStep, text: str) -> None:
 
 
 class CallStorage(Protocol):
-    """Keeps the fields of one tool call. It takes no position, a running step can write it, and a retry inherits it."""
+    """Stores the fields of one tool call. It takes no position, a running step can write it, and retries inherit it."""
 
     def load(self) -> dict[str, Any]:
-        """Return the stored fields."""
+        """Return the stored fields, or an empty dict if there are none."""
 
     def save(self, data: bytes, *, is_awaited: bool) -> Future[None]:
-        """Replace them with JSON. If it `is_awaited`, the future ends once that is durable, or the run is gone."""
+        """Replace the stored fields with the JSON `data`.
+
+        Wait for the returned future only with `is_awaited`. It then completes once the write is durable, or fails with
+        `CancelledError` if this pass ends first.
+        """
 
     def after_replay(self, save: Callable[[], None]) -> None:
-        """Call a function once the code is known to fit the journal."""
+        """Call `save` once the replay has shown that the code matches the journal."""
 
 
 def storage_in_step(*identity: Any) -> CallStorage | None:
-    """Return the storage of a call that some data identifies in the whole run; None outside a run."""
+    """Return the storage of the tool call that `identity` identifies within the whole run, or None outside a run."""
     digest = digest_of_arguments(*identity)
     attempt = executing_attempt.get()
     return None if attempt is None else MarkerStorage(attempt, WHOLE_RUN, ToolCall(digest))
 
 
 def storage_in_code(call: object, tool: str, arguments: Any, *, is_only_verdict: bool = False) -> CallStorage | None:
-    """Return the storage of the next of equal calls that a workflow's own code makes here; None elsewhere."""
+    """Return the storage of a tool call that workflow code makes, or None in a step or outside a run.
+
+    Identical calls are numbered in order, so call this once per tool call. With `is_only_verdict`, the storage holds
+    only the verdict, in the form that release 0.3.0 used.
+    """
     return next_storage(Verdict if is_only_verdict else ToolCall, call, tool, arguments)
 
 
 def digest_of_arguments(*arguments: Any) -> str:
-    """Return a digest that is equal if a step would take the arguments for equal."""
+    """Return a digest that is equal for any arguments that a step would consider equal."""
     return Arguments(arguments, {}).digest
 
 
 def digest_of_data(content: Any) -> str:
-    """Return a short digest of the data in an object; an empty text for None."""
+    """Return a short digest of the data in an object, or an empty string for None."""
     return subject_of(content).exact
 
 

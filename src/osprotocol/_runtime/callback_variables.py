@@ -1,4 +1,9 @@
-"""Finds the variables of a run that callbacks close over. What exists outside the run is left out."""
+"""Finds the variables of a run that callbacks can change through their closures.
+
+Some agent frameworks pass no `deps` to a tool, so the tool changes the workflow's local variables instead. A replay
+skips the tool and would lose those changes, so the adapter finds the variables here and tracks them as shared state.
+Anything that exists outside the run, such as a module's globals, is left out.
+"""
 
 from __future__ import annotations
 
@@ -15,13 +20,13 @@ from osprotocol._values.inspection.kinds import attributes_of, kind_of
 
 @dataclass
 class Variables:
-    """The data that some callbacks can change.
+    """The variables of a run that a set of callbacks can change.
 
     Attributes:
-        objects: by name, those that they can change in place.
-        cells: by name, the variables to which they assign.
-        seen: by id, everything that the search has come to.
-        has_installed: whether a callback belongs to an installed package.
+        objects: the objects that the callbacks can change in place, by variable name.
+        cells: the closure cells to which the callbacks assign with ``nonlocal``, by variable name.
+        seen: every value that the search has visited, by id. Holding the values keeps their ids from being reused.
+        has_installed: whether one of the user's callbacks belongs to an installed package.
     """
 
     objects: dict[str, Any] = field(default_factory=dict)
@@ -31,7 +36,12 @@ class Variables:
 
 
 class VariableSearch:
-    """One search for `Variables`. The objects of `libraries` are no data, but may hold the callbacks of users."""
+    """A single search for `Variables`.
+
+    Args:
+        scope: what exists outside the run.
+        libraries: top-level packages whose objects are not tracked as data, but may hold the user's callbacks.
+    """
 
     def __init__(self, scope: Scope, libraries: Collection[str]) -> None:
         self._scope = scope
@@ -39,12 +49,13 @@ class VariableSearch:
         self._found = Variables()
 
     def find(self, holders: Iterable[object]) -> Variables:
-        """Return the variables of the callbacks in some objects."""
+        """Return the variables of all callbacks in `holders`, which may be callbacks, containers or library objects."""
         for holder in holders:
             self._search(holder)
         return self._found
 
     def _search(self, value: Any) -> None:
+        """Look for callbacks in a value, and collect their variables, bound objects and `partial` arguments."""
         if id(value) in self._found.seen or kind_of(value) == "atom":
             return
         self._found.seen[id(value)] = value
@@ -66,7 +77,10 @@ class VariableSearch:
             self._variable("self", value)
 
     def _is_own(self, callback: Any, module: str) -> bool:
-        """Whether a callback is the user's: not a framework's, and not the wrapper of an installed decorator."""
+        """Return whether a callback is the user's, as opposed to a framework's or an installed decorator's wrapper.
+
+        If the callback is the user's and its module is installed, this also sets `has_installed`.
+        """
         is_installed = self._scope.is_library(module)
         if self._scope.is_infrastructure(module) or (is_installed and "__wrapped__" in attributes_of(callback)):
             return False
@@ -74,27 +88,31 @@ class VariableSearch:
         return True
 
     def _function(self, function: FunctionType) -> None:
-        is_own = self._is_own(function, function.__globals__.get("__name__", ""))
+        """Collect the closure variables and default arguments of a function."""
+        is_user_callback = self._is_own(function, function.__globals__.get("__name__", ""))
         for name, cell in cells_of(function):
-            if not is_own or self._scope.reaches(cell):
+            # A variable of a library, or one that exists outside the run, is not tracked. It may still hold a callback.
+            if not is_user_callback or self._scope.reaches(cell):
                 self._search(cell.cell_contents)
             elif not assigns(function.__code__, name):
                 self._variable(name, cell.cell_contents)
-            elif not any(cell is known for known in self._found.cells.values()):
+            elif not any(cell is collected for collected in self._found.cells.values()):
                 self._found.cells[_unused(name, self._found.cells)] = cell
-        if is_own:
+        if is_user_callback:
             for default in (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()):
                 self._variable("default", default)
 
     def _variable(self, name: str, value: Any) -> None:
-        is_holder = type(value).__module__.partition(".")[0] in self._libraries
-        if is_holder or isinstance(value, FunctionType | MethodType | partial):
+        """Track a variable's value if it is mutable data of this run, or search it if it may hold callbacks."""
+        is_library_object = type(value).__module__.partition(".")[0] in self._libraries
+        if is_library_object or isinstance(value, FunctionType | MethodType | partial):
             self._search(value)
-        elif kind_of(value) != "atom" and not any(value is known for known in self._found.objects.values()):
-            is_ours = type(value).__module__.startswith("osprotocol.")  # the context
-            if not (is_ours or self._scope.reaches(value)):
+        elif kind_of(value) != "atom" and not any(value is collected for collected in self._found.objects.values()):
+            is_osprotocol_object = type(value).__module__.startswith("osprotocol.")  # for example, the workflow's `ctx`
+            if not (is_osprotocol_object or self._scope.reaches(value)):
                 self._found.objects[_unused(name, self._found.objects)] = value
 
 
 def _unused(name: str, taken: dict[str, Any]) -> str:
+    """Return `name`, with as many apostrophes appended as it takes to make a key that is not in `taken`."""
     return _unused(f"{name}'", taken) if name in taken else name

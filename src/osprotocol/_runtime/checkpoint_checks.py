@@ -1,4 +1,9 @@
-"""What a step may save as its checkpoint, and which steps may have one. Workers and step processes check alike."""
+"""Checks which steps may have a checkpoint, and which values they may save in it.
+
+A checkpoint is a JSON value that a long step saves with `current_step().save_checkpoint`, so that its next try can
+continue from there. The checks are in their own module because a step in the worker (`RunningStep`) and a step in a
+process (`ProcessStep`) must apply the same rules.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +25,7 @@ _ADVICE = "save only None, bool, int, float, str, and lists and dicts of them, s
 
 
 def conflict_with_checkpoints(options: StepOptions) -> str | None:
-    """Return why a step with these options cannot have a checkpoint; None if it can."""
+    """Return why a step with these options cannot have a checkpoint, or None if it can."""
     if options.transaction is not None:
         problem = "a step with transaction= cannot have a checkpoint, since its rows may roll back"
         return f"{problem}; remove that option, and commit each item before you save"
@@ -33,35 +38,38 @@ def conflict_with_checkpoints(options: StepOptions) -> str | None:
 def check_may_use_checkpoint(
     step: str, conflict: str | None, call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
 ) -> None:
-    """Check that the code which executes here may read and save the checkpoint of a step.
+    """Check that the calling code may read and save the checkpoint of the running step.
 
     Args:
-        step: its name.
-        conflict: from `conflict_with_checkpoints`.
-        call: its function and arguments.
+        step: the name of the running step.
+        conflict: the result of `conflict_with_checkpoints` for the step's options.
+        call: the step's function, positional arguments and keyword arguments.
 
     Raises:
-        WorkflowDefinitionError: its options forbid that, or the code is that of another step or task.
+        WorkflowDefinitionError: the step's options forbid a checkpoint, or the caller is another step or task that this
+            step has called as a plain function.
     """
     if conflict is not None:
         raise WorkflowDefinitionError(f"step {step!r}", conflict)
-    inner, (_, args, kwargs) = direct_call.get(), call
-    if inner is None:
+    inner_call, (_, args, kwargs) = direct_call.get(), call
+    if inner_call is None:
         return
-    has_same_shape = len(inner.args) == len(args) and [*inner.kwargs] == [*kwargs]
-    has_same_values = all(map(operator.is_, (*inner.args, *inner.kwargs.values()), (*args, *kwargs.values())))
-    is_passed_on_by_decorator = inner.name == step and has_same_shape and has_same_values
+    # A decorator above `@step` also calls the step as a plain function. That is still the running step's own call if it
+    # has the same name and the very same argument objects.
+    has_same_shape = len(inner_call.args) == len(args) and [*inner_call.kwargs] == [*kwargs]
+    has_same_values = all(map(operator.is_, (*inner_call.args, *inner_call.kwargs.values()), (*args, *kwargs.values())))
+    is_passed_on_by_decorator = inner_call.name == step and has_same_shape and has_same_values
     if not is_passed_on_by_decorator:
-        problem = f"it calls {inner.name} as a plain function, and all such calls would share one checkpoint"
+        problem = f"it calls {inner_call.name} as a plain function, and all such calls would share one checkpoint"
         advice = "let a workflow call it with ctx.step or ctx.run, or remove its decorator if this is its only call"
         raise WorkflowDefinitionError(f"step {step!r}", f"{problem}; {advice}")
 
 
 def check_no_open_transaction(step: str) -> None:
-    """Check that this thread has no rows that Django may still roll back.
+    """Check that this thread has no open Django transaction, whose rollback would undo work that a checkpoint covers.
 
     Raises:
-        WorkflowDefinitionError: it is inside ``atomic()``.
+        WorkflowDefinitionError: the thread is inside ``atomic()``.
     """
     if django_connections.is_in_transaction():
         problem = "it saves a checkpoint inside atomic(), so a rollback would lose the items before that"
@@ -69,35 +77,38 @@ def check_no_open_transaction(step: str) -> None:
 
 
 def stopped_try(step: str) -> asyncio.CancelledError:
-    """Return the error of a save in a try that is over, or was told to stop.
+    """Return the error that `save_checkpoint` raises in a try that has ended or was asked to stop.
 
-    Its last item may have been interrupted, and whatever it does from here on, the next try does again.
+    Such a try must not save, because its last item may have been interrupted. The next try repeats whatever it does
+    from then on.
     """
     return asyncio.CancelledError(f"this try of step {step!r} is over")
 
 
 def dump_checkpoint(step: str, value: Any) -> str:
-    """Return the JSON of a checkpoint.
+    """Return a checkpoint's value as JSON.
 
     Raises:
-        InvalidValueError: it is not JSON data. The step would get another value back than it has saved.
-        LimitExceededError: it is too large.
+        InvalidValueError: the value is not JSON data, so the step would get back a different value than it saved.
+        LimitExceededError: the JSON is too large.
     """
-    what = f"the checkpoint of step {step!r}"
+    description = f"the checkpoint of step {step!r}"
     if (problem := _find_other_than_json(value, "$", 0)) is not None:
-        raise InvalidValueError(what, (problem,))
+        raise InvalidValueError(description, (problem,))
     text = encode(value)
+    # ASCII has one byte per character, so the usual case needs no encoded copy.
     size = len(text) if text.isascii() else len(text.encode())
     if size > limits.CHECKPOINT_BYTES:
-        raise LimitExceededError(what, size, "CHECKPOINT_BYTES", limits.CHECKPOINT_BYTES)
+        raise LimitExceededError(description, size, "CHECKPOINT_BYTES", limits.CHECKPOINT_BYTES)
     return text
 
 
 def _find_other_than_json(value: Any, path: str, depth: int) -> tuple[str, str] | None:
-    """Return the path of the first part that is not JSON data, and what is wrong with it."""
+    """Return the path of the first part of a value that is not JSON data, and what is wrong with it; None if all is."""
     is_finite = isinstance(value, float) and math.isfinite(value)
     if value is None or isinstance(value, int) or is_finite:
         return None
+    # `find_problem` checks strings, and has the messages for a float that is not finite and for too deep nesting.
     if isinstance(value, str | float) or depth >= limits.JSON_DEPTH:
         return find_problem(value, path, depth)
     if not isinstance(value, dict | list | tuple):

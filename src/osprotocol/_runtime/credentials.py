@@ -1,4 +1,12 @@
-"""Tells the changes with which a client renews its credentials from changes to data."""
+"""Filters the renewal of a client's credentials out of the changes that a step has made to shared state.
+
+An API client in an agent's `deps` may refresh its access token during a step. Recording that change would put a secret
+in the journal, and a replay would restore a stale token. So `shared_state.py` passes its differences through
+`without_renewals`.
+
+Credentials are recognized by name: ``access_token`` is one, and ``page_token`` is not. A missed credential is recorded
+like other data. Data that is mistaken for a credential is not restored on replay, and the run's log warns of that.
+"""
 
 from __future__ import annotations
 
@@ -13,45 +21,62 @@ from osprotocol._values.state.snapshots import Difference
 _NAME = re.compile(
     r"(?i)(^_*|(access|api|auth|bearer|refresh)[_-]?)token$|(api[_-]?key|authorization|jwt|password|secret)$"
 )
-"""Narrower than what is redacted: a `page_token` is data."""
+"""Matches the names of credentials. It is narrower than the pattern for redaction, because a `page_token` is data."""
 _LIFETIME = re.compile(r"(?i)auth|deadline|exp(ir|$)|issued|logged|refresh|renew|signed|token|ttl|until|valid")
-"""Replayed without its credential, such an attribute would keep the client from getting a new one."""
+"""Matches the names of attributes that describe a credential's validity, such as ``expires_at``.
+
+If a replay restored such an attribute without its credential, the client would not fetch a new one.
+"""
 _TOKEN_CHARACTERS = 16
-"""A shorter `token` is more likely a word or a currency."""
+"""The minimum length of a credential that is named just ``token``. A shorter value is likely a word or a currency."""
 
 
 def without_renewals(differences: list[Difference], may_be_client: Callable[[Any], bool]) -> list[Difference]:
-    """Leave out new credentials, with their expiry and the private attributes of their client."""
-    clients, omitted = set[tuple[int, str]](), set[tuple[int, str]]()
-    for one in differences:
-        # A credential is in an attribute of its client, or in what that holds, such as its headers.
-        client = next((node for node in one.node.lineage[:0:-1][:2] if may_be_client(node.holder)), None)
-        if client is None or not isinstance(one.after, dict):
+    """Return the differences without changed credentials, their expiry, and the private attributes of their clients.
+
+    Args:
+        differences: the changes between two snapshots. Those that need no filtering are returned as the same objects.
+        may_be_client: returns whether an object may be an API client. Only credentials in such objects are filtered.
+    """
+    # A location is the id of an object together with its changed part, "attributes" or "items". A client's own
+    # attributes are filtered one by one. The change of a container that holds its credential is omitted entirely.
+    client_locations, omitted_locations = set[tuple[int, str]](), set[tuple[int, str]]()
+    for difference in differences:
+        # A credential is in an attribute of its client, or in something that the client holds, such as its headers. So
+        # the candidates are the changed object and its parent, in that order, but never the root.
+        client = next((node for node in difference.node.lineage[:0:-1][:2] if may_be_client(node.holder)), None)
+        if client is None or not isinstance(difference.after, dict):
             continue
-        for key in one.keys:
-            if _has_credential(key, one.after.get(key) or one.before.get(key)):
-                is_own = client is one.node and one.part == "attributes"
-                clients.add((id(client.holder), "attributes"))
-                omitted |= set() if is_own else {(id(one.node.holder), one.part)}
-    kept = []
-    for one in differences:
-        if (place := (id(one.node.holder), one.part)) not in omitted:
-            rest = _without_renewal(one) if place in clients else one
-            kept += [rest] if rest is one or rest.keys else []
-    return kept
+        for key in difference.keys:
+            if _has_credential(key, difference.after.get(key) or difference.before.get(key)):
+                is_client_attribute = client is difference.node and difference.part == "attributes"
+                client_locations.add((id(client.holder), "attributes"))
+                omitted_locations |= set() if is_client_attribute else {(id(difference.node.holder), difference.part)}
+    remaining = []
+    for difference in differences:
+        if (location := (id(difference.node.holder), difference.part)) not in omitted_locations:
+            filtered = _without_renewal(difference) if location in client_locations else difference
+            remaining += [filtered] if filtered is difference or filtered.keys else []
+    return remaining
 
 
 def _without_renewal(change: Difference) -> Difference:
+    """Return a change of a client's attributes without the private ones, the credentials and their lifetimes."""
     before, after = public_in(change.before), public_in(change.after)
-    secret = {name for one in (before, after) for name, value in one.items() if _has_credential(name, value)}
+    secret_names = {
+        name for attributes in (before, after) for name, value in attributes.items() if _has_credential(name, value)
+    }
 
     def data_in(attributes: dict[str, Any]) -> dict[str, Any]:
-        return {name: value for name, value in attributes.items() if name not in secret and not _LIFETIME.search(name)}
+        return {
+            name: value for name, value in attributes.items() if name not in secret_names and not _LIFETIME.search(name)
+        }
 
     return change._replace(before=data_in(before), after=data_in(after))
 
 
 def _has_credential(name: Any, value: Any) -> bool:
-    inner = attributes_of(value) if kind_of(value) in ("object", "record") else value if type(value) is dict else {}
-    texts = ((str(key), one) for key, one in ((name, value), *inner.items()) if type(one) in (str, bytes))
-    return any(_NAME.search(key) and (key != "token" or len(one) >= _TOKEN_CHARACTERS) for key, one in texts)
+    """Return whether a named value is a credential, or is an object or dict that directly contains one."""
+    members = attributes_of(value) if kind_of(value) in ("object", "record") else value if type(value) is dict else {}
+    texts = ((str(key), member) for key, member in ((name, value), *members.items()) if type(member) in (str, bytes))
+    return any(_NAME.search(key) and (key != "token" or len(text) >= _TOKEN_CHARACTERS) for key, text in texts)

@@ -1,7 +1,10 @@
 """Closes Django's database connections after the user's code, as Django does after a request.
 
-A connection is closed whatever ``CONN_MAX_AGE`` says: each step thread would keep one, and Django only looks at its age
-when the thread is used again. Nothing here imports Django unless the program has.
+Django opens one connection per thread, and nothing else would close those of steps and callbacks. A connection is
+closed whatever ``CONN_MAX_AGE`` says, because each step thread would keep one, and Django checks its age only when the
+thread is used again. Wrap sync code in `released`, and async code in `released_async`.
+
+Nothing here imports Django unless the program already has.
 """
 
 from __future__ import annotations
@@ -25,17 +28,18 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 DJANGO: Final = "django.db"
-"""Callers look for this in `sys.modules` first, so that other programs make no call."""
+"""The module whose presence in `sys.modules` shows that Django is in use. Callers test that first to save a call."""
 _POOL_IDLE_S = 1.0
+"""How long Django's connection pools must be unused before they are closed."""
 
 runs_callbacks_in_thread = False
-"""Set by the app: plain callbacks leave the event loop, where Django rejects the ORM."""
+"""Whether sync callbacks run in a thread. The Django app sets this, because Django rejects the ORM on an event loop."""
 
 _log = logging.getLogger("osprotocol")
 
 
 def is_set_up() -> bool:
-    """Return whether this process has Django's ORM and its settings."""
+    """Return whether this process has imported Django's ORM and configured its settings."""
     if DJANGO not in sys.modules:
         return False
     from django.conf import settings
@@ -44,7 +48,7 @@ def is_set_up() -> bool:
 
 
 def open_blocks(connection: Any) -> list[Any]:
-    """Return the open ``atomic()`` blocks of a connection, except those of a test, which never commit."""
+    """Return the open ``atomic()`` blocks of a connection, except those of a test case, which never commit."""
     return [block for block in connection.atomic_blocks if not block._from_testcase]
 
 
@@ -58,33 +62,39 @@ def is_in_transaction() -> bool:
 
 
 def step_threads(concurrency: int) -> int:
-    """Return how many sync steps a worker executes at once. With Django, each of them may hold a connection.
+    """Return how many sync steps a worker may execute at once.
+
+    With Django, each step may hold a connection, so the worker's `concurrency` is capped by a default limit and by the
+    size of each connection pool. The setting ``OSP_THREADS`` overrides the result.
 
     Raises:
-        InvalidOptionError: the setting ``OSP_THREADS`` is not a positive integer.
+        InvalidOptionError: ``OSP_THREADS`` is not a positive integer.
     """
     if not is_set_up():
         return concurrency
     from django.conf import settings
 
-    chosen = getattr(settings, "OSP_THREADS", None)
-    if chosen is not None:
-        if type(chosen) is not int or chosen < 1:
-            raise InvalidOptionError("OSP_THREADS", f"must be an integer of 1 or more, not {chosen!r}")
-        return chosen
-    most = [concurrency]
+    configured = getattr(settings, "OSP_THREADS", None)
+    if configured is not None:
+        if type(configured) is not int or configured < 1:
+            raise InvalidOptionError("OSP_THREADS", f"must be an integer of 1 or more, not {configured!r}")
+        return configured
+    upper_bounds = [concurrency]
     for database in settings.DATABASES.values():
         if database.get("ENGINE", "django.db.backends.dummy") != "django.db.backends.dummy":
-            most.append(limits.DJANGO_STEP_THREADS)
+            upper_bounds.append(limits.DJANGO_STEP_THREADS)
         if pool := database.get("OPTIONS", {}).get("pool"):  # a step that waits for the pool fails after 30 seconds
-            sizes = pool if isinstance(pool, dict) else {}
-            most.append(sizes.get("max_size") or sizes.get("min_size") or 4)  # the default of psycopg_pool
-    return min(most)
+            pool_options = pool if isinstance(pool, dict) else {}
+            upper_bounds.append(
+                pool_options.get("max_size") or pool_options.get("min_size") or 4
+            )  # the default of psycopg_pool
+    return min(upper_bounds)
 
 
 def released() -> ExitStack:
-    """Close the connections of this thread after the block."""
-    stack = ExitStack()  # `contextmanager` would assign to the block's exception, which may be frozen
+    """Return a context manager that closes this thread's connections on exit, and keeps the pools open until then."""
+    # `contextmanager` would set the traceback of the block's exception, which fails if that is a frozen dataclass.
+    stack = ExitStack()
     pools.hold()
     stack.callback(pools.release)
     stack.callback(close)
@@ -92,7 +102,10 @@ def released() -> ExitStack:
 
 
 async def released_async(variables: contextvars.Context, awaitable: Awaitable[T]) -> T:
-    """Await code as `within` does, then close the connections that it has used through the async ORM."""
+    """Await code in the context `variables` and return its result, then close the connections of the async ORM.
+
+    The close is postponed while other steps still use those connections; see `_OrmThread`.
+    """
     if not is_set_up():
         return await within(variables, awaitable)
     thread, user = _OrmThread.installed(), _OrmUser()
@@ -106,7 +119,7 @@ async def released_async(variables: contextvars.Context, awaitable: Awaitable[T]
 
 
 def off_the_loop(callback: Callable[..., Any]) -> Callable[..., Awaitable[Any]]:
-    """Return a plain callback as one that is called in the thread of the async ORM."""
+    """Wrap a sync callback in an async function that calls it in the thread of the async ORM."""
     from asgiref.sync import sync_to_async
 
     async def call(*args: Any) -> Any:
@@ -117,11 +130,12 @@ def off_the_loop(callback: Callable[..., Any]) -> Callable[..., Awaitable[Any]]:
 
 
 def close(*, is_shared: bool = False, only_dead: bool = False) -> None:
-    """Close the connections of this thread, or return them to their pool. Those lent by another thread stay open.
+    """Close this thread's connections, or return them to their pool. Connections shared between threads stay open.
 
     Args:
-        is_shared: other code uses this thread too, so a transaction that is open may be its own, and stays.
-        only_dead: close only those that no longer work.
+        is_shared: other code uses this thread too. An open transaction may belong to that code, so its connection stays
+            open.
+        only_dead: close only the connections that no longer work.
     """
     if not is_set_up():
         return
@@ -138,11 +152,14 @@ def close(*, is_shared: bool = False, only_dead: bool = False) -> None:
             _log.warning("cannot close the connection to Django's database %r: %s", connection.alias, error)
             del connections[connection.alias]
         else:
-            if connection.in_atomic_block:  # the code never left it, so this object would never connect again
+            # The code never left its `atomic()` block, so this object would never connect again. Django creates a new
+            # one on the next use.
+            if connection.in_atomic_block:
                 del connections[connection.alias]
 
 
 def _close(connection: Any) -> None:
+    """Close one connection and clear its query log. If it was broken, have its pool check the other connections."""
     is_broken = getattr(connection.connection, "broken", False)
     connection.queries_log.clear()
     connection.close()
@@ -151,7 +168,7 @@ def _close(connection: Any) -> None:
 
 
 class _OrmUser:
-    """An async step or callback."""
+    """One execution of an async step or callback, which may use the async ORM."""
 
     has_ended = False
 
@@ -160,10 +177,14 @@ _orm_user: contextvars.ContextVar[_OrmUser] = contextvars.ContextVar("osprotocol
 
 
 class _OrmThread(Executor):
-    """Wraps the one thread in which asgiref executes the async ORM. Calls from outside our steps pass unchanged.
+    """Wraps the executor of the single thread in which asgiref runs the async ORM.
 
-    Steps share its connections, which are closed when the last step that has used them ends. An earlier close would
-    break the cursor of another step's ``aiterator()``.
+    All async steps share that thread's connections, which are closed when the last step that has used them ends. An
+    earlier close would break the cursor of another step's ``aiterator()``. Calls from outside steps and callbacks pass
+    through unchanged.
+
+    Attributes:
+        _users: the steps and callbacks that have submitted a call and have not ended.
     """
 
     def __init__(self, executor: Executor) -> None:
@@ -172,12 +193,13 @@ class _OrmThread(Executor):
 
     @classmethod
     def installed(cls) -> _OrmThread:
+        """Return the wrapper around asgiref's executor, installing it on first use."""
         from asgiref.sync import SyncToAsync
 
-        owner: Any = SyncToAsync
-        if not isinstance(owner.single_thread_executor, cls):
-            owner.single_thread_executor = cls(owner.single_thread_executor)
-        thread: _OrmThread = owner.single_thread_executor
+        sync_to_async_class: Any = SyncToAsync
+        if not isinstance(sync_to_async_class.single_thread_executor, cls):
+            sync_to_async_class.single_thread_executor = cls(sync_to_async_class.single_thread_executor)
+        thread: _OrmThread = sync_to_async_class.single_thread_executor
         return thread
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
@@ -185,10 +207,12 @@ class _OrmThread(Executor):
         if user is None:
             return self._executor.submit(fn, *args, **kwargs)
         is_first = user not in self._users
-        if not user.has_ended:  # else this is a task that has outlived its step
+        # A task may outlive its step. It must not register the step again, because nothing would remove it.
+        if not user.has_ended:
             self._users.add(user)
 
         def call() -> T:
+            # A connection that earlier code has left open may have died since.
             if is_first:
                 close(is_shared=True, only_dead=True)
             pools.hold()
@@ -207,7 +231,10 @@ class _OrmThread(Executor):
         self._executor.shutdown(wait, cancel_futures=cancel_futures)
 
     def leave(self, user: _OrmUser) -> None:
-        """End a use. It does not wait for the thread, where a query that has timed out may still hang."""
+        """Note that a step or callback has ended, and have the connections closed if it was their last user.
+
+        This does not wait for the thread, where a query that has timed out may still hang.
+        """
         user.has_ended = True
         if user in self._users:
             self._users.remove(user)
@@ -221,10 +248,15 @@ class _OrmThread(Executor):
 
 
 class _Pools:
-    """Closes Django's connection pools when no step has executed for a moment. Django opens new ones on demand.
+    """Closes Django's PostgreSQL connection pools when no step has executed for a moment.
+
+    Django opens new pools on demand. Code that may use a connection runs between `hold` and `release`. Pools are closed
+    only in a step process and under `osp`, because elsewhere they may also serve web requests.
 
     Attributes:
-        are_ours: only steps use them, as in a step process. Elsewhere, except in `osp`, they may serve requests.
+        are_ours: whether only steps use the pools. A step process sets this.
+        _holders: the number of `hold` calls that have not been released.
+        _was_used: whether `hold` was called since the timer started.
     """
 
     def __init__(self) -> None:
@@ -235,17 +267,20 @@ class _Pools:
         self._timer: threading.Timer | None = None
 
     def hold(self) -> None:
+        """Keep the pools open until the matching `release`."""
         with self._lock:
             self._holders += 1
             self._was_used = True
 
     def release(self) -> None:
+        """End a `hold`, and start the idle timer if there are pools that may be closed."""
         with self._lock:
             self._holders -= 1
             if self._timer is None and (self.are_ours or process_exit.is_ours) and self._by_alias():
                 self._look_later()
 
     def _look_later(self) -> None:
+        """Start the idle timer. The caller must hold the lock."""
         self._was_used = False
         self._timer = threading.Timer(_POOL_IDLE_S, self._close_if_idle)
         self._timer.name, self._timer.daemon = "osprotocol-pools", True
@@ -256,13 +291,14 @@ class _Pools:
             if self._holders or self._was_used:
                 self._look_later()
                 return
-            self._timer, by_alias = None, self._by_alias()
-            idle = [by_alias.pop(alias) for alias in list(by_alias)]
-        for pool in idle:
+            self._timer, pools_by_alias = None, self._by_alias()
+            idle_pools = [pools_by_alias.pop(alias) for alias in list(pools_by_alias)]
+        for pool in idle_pools:
             pool.close()
 
     @staticmethod
     def _by_alias() -> dict[str, Any]:
+        """Return Django's own mutable dict of pools by database alias; an empty dict without the PostgreSQL backend."""
         backend = getattr(sys.modules.get("django.db.backends.postgresql.base"), "DatabaseWrapper", None)
         return getattr(backend, "_connection_pools", {})
 
