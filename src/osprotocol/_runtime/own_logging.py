@@ -1,4 +1,9 @@
-"""Enables the application's own log lines in runs, without changing the level of any logger."""
+"""Enables the application's own log lines inside runs, without changing the level of any logger.
+
+The root logger's default level is WARNING, so a step's ``logger.info(...)`` would never reach the run's log. Lowering
+that level would also enable the lines of libraries, and of code outside runs. Instead, workers
+(`_engine/worker/log_capture.py`) and step processes wrap `Logger.isEnabledFor` with `enabling`.
+"""
 
 from __future__ import annotations
 
@@ -17,28 +22,38 @@ from osprotocol._foundation.packages import (
 from osprotocol._introspection.stacks import calling_module
 
 _FRONT_ENDS: Final = INSTRUMENTATION | {"logging", "loguru", "structlog"}
-"""Packages that log for their callers."""
+"""Packages that log on behalf of their callers. Their frames are skipped to find the module that logs."""
 
 lowest_level = sys.maxsize
-"""The lowest ``log_level`` of the open workers."""
+"""The lowest ``log_level`` among the open workers, which set it; `sys.maxsize` if there is no worker."""
 
 
 def loggers_reached(logger: logging.Logger) -> list[logging.Logger]:
-    """Return a logger, and those to which its records propagate."""
+    """Return a logger, followed by the ancestors to which its records propagate."""
     return [logger, *(loggers_reached(logger.parent) if logger.propagate and logger.parent else ())]
 
 
 def is_only_for_runs(logger: logging.Logger, level: int) -> bool:
-    """Return whether workers store a level that nothing but the root logger's level disables."""
+    """Return whether workers store lines of this level, and only the root logger's level disables them on `logger`.
+
+    A level that the application has set on the logger or on another of its ancestors is respected, as is
+    `logging.disable`.
+    """
     if not lowest_level <= level < logging.root.level or level <= logger.manager.disable or logger.disabled:
         return False
+    # Find the logger that determines the effective level.
     while logger.parent is not None and not logger.level:
         logger = logger.parent
     return logger is logging.root
 
 
 def enabling(original: Callable[..., bool], is_in_run: Callable[[], object]) -> Callable[..., bool]:
-    """Return a wrapper of `Logger.isEnabledFor`."""
+    """Return a wrapper of `Logger.isEnabledFor` that also enables the application's lines inside runs.
+
+    Args:
+        original: the method to wrap.
+        is_in_run: returns a true value if the calling code belongs to a run.
+    """
 
     def is_enabled_for(self: logging.Logger, level: int) -> bool:
         if original(self, level):
@@ -47,6 +62,8 @@ def enabling(original: Callable[..., bool], is_in_run: Callable[[], object]) -> 
             return False
         module = calling_module(skipped_packages=_FRONT_ENDS)
         is_library = is_installed(module) or is_infrastructure(module)
+        # The application may itself be installed, so its packages count too, by the calling module or by the logger's
+        # name.
         return not is_library or not application_packages.isdisjoint(map(package_of, (module, self.name)))
 
     return is_enabled_for

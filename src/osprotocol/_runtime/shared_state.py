@@ -1,8 +1,19 @@
-"""Live data that the steps of an agent share with its workflow, such as the `deps` of its tools.
+"""Records the changes that steps make to live objects which they share with their workflow, and repeats them on replay.
 
-Steps receive the objects themselves, so concurrent steps see each other's changes. Each step's record has all changes
-since the previous record, whoever made them, and a replay applies them in the same order. If they include the work of
-a step that is still running, the record also says how to undo it before that step runs again.
+An agent's tools may change an object such as `deps` in place. A replay skips the tools, so those changes must be stored
+with each step's result. Steps receive the objects themselves, so concurrent steps see each other's changes. Each step's
+record has all changes since the previous record, whoever made them, and a replay applies the records in the same order.
+If a record includes the work of a step that is still running, it also says how to undo that work before the step runs
+again.
+
+A record is a dict with these stored keys, of which only the first is always present:
+
+- ``changes``: the patches, from `PatchWriter`.
+- ``undo``: by unfinished step, how to revert the changes that the step has made.
+- ``doubts``: by unfinished step, the ``[path, keys]`` of changes that it may have made and that cannot be undone.
+- ``settles``: the changes may include those of workflow code, so a replay first lets that code react to earlier steps.
+
+`SharingCodec` drives this class for whole steps, and adapters use it as a `ChangeTracker` for calls within a step.
 """
 
 from __future__ import annotations
@@ -26,13 +37,21 @@ from osprotocol._values.tagged.data import UnstorableError
 from osprotocol.errors import UsageError, WorkflowDefinitionError
 
 _PARTS_PER_TRY = 10_000
-"""How many parts one try reads to attribute changes to the step's own task. Later changes have no known owner."""
+"""How many parts of the data one try may read to attribute changes to its own task. Later changes have no owner."""
 _READ_TRIES = 3
+"""How often to try serializing the changes while another thread modifies the data."""
 _PRIVATE_PARTS = 2_000
+"""How many parts of a private attribute are read to notice a change. A larger attribute is not checked."""
 
 
 class _Observation(NamedTuple):
-    """Differences, the step whose task made them, if that is known, and the steps that were running."""
+    """The changes between two consecutive snapshots.
+
+    Attributes:
+        differences: the changes, without renewed credentials.
+        owner: the step whose task made the changes; None if that is unknown.
+        running: the steps that were running at the time.
+    """
 
     differences: list[Difference]
     owner: str | None
@@ -47,19 +66,35 @@ class _DoubtfulChange(NamedTuple):
 
 
 class SharedState:
-    """The shared data of one object in one pass. Steps are identified by their positions.
+    """Tracks the changes to one shared object during one pass. Steps are identified by their positions.
+
+    To execute a step, call `watch` or `begin`, and then `record`. To replay a step, pass its record to `apply`.
 
     Args:
-        name: of the object, for messages.
-        root: the object.
+        name: what messages call the object, for example ``deps``.
+        root: the shared object.
         scope: what exists outside the run.
-        is_strict: the workflow is strict, so every change that cannot be stored is an error.
+        is_strict: whether the workflow is strict, so that a change which cannot be stored is an error even in a cache.
         warn: adds a warning to the run's log, once.
-        fail: makes an error the reason why the attempt fails, and returns it.
-        recent: the newest snapshot under each name. The next step often gets another object with the same parts.
+        fail: makes an error the reason why the attempt fails, and returns the error.
+        recent: the newest snapshot under each name. It saves work, because the next step often gets another object with
+            the same parts.
 
     Attributes:
-        has_new_changes: it has recorded a change that release 0.2.0 ignored.
+        waiting: functions that apply replayed records, in journal order. `SharingCodec` queues them for `catch_up`.
+        undelivered: an ordered set with an event for each finished step whose outcome the workflow has not received.
+            `SharingCodec` maintains it.
+        users: the number of step calls between `enter` and `leave`.
+        has_new_changes: whether a record has a change that release 0.2.0 ignored, and so needs a newer journal format.
+        _running: the steps that have begun and have no record yet.
+        _stored: the snapshot against which the next record is computed.
+        _last: the snapshot against which the next observation is computed.
+        _observations: the changes from `_stored` to `_last`, with who made them.
+        _private: the last result of `_private_data`.
+        _has_overlap: whether steps have run concurrently since the last time that none was running.
+        _undo: by interrupted step, the functions that revert its replayed changes before it runs again.
+        _doubts: by interrupted step, the objects and keys that it may have changed and that cannot be reverted.
+        _repeated: for each step in `_doubts`, the snapshot from when it began again.
     """
 
     def __init__(
@@ -91,18 +126,20 @@ class SharedState:
 
     @property
     def is_needed(self) -> bool:
-        """Whether it still has state that a step needs."""
+        """Whether this tracker must be kept, because a step is using it or an interrupted step has yet to run again."""
         return bool(self.users or self._undo or self._doubts)
 
     @property
     def is_contended(self) -> bool:
-        """Whether steps run concurrently, and the next record will have changes."""
+        """Whether steps have run concurrently, and the next record will have changes."""
         return self._has_overlap and bool(self._observations)
 
-    def _extent_of(self, known: dict[int, bool], instance: Any) -> Extent:
-        """Return which attributes of an object are data. A global service has none, nor has a well-known client.
+    def _extent_of(self, is_data_by_id: dict[int, bool], instance: Any) -> Extent:
+        """Return which attributes of an object are tracked as data.
 
-        An installed class may be the user's or that of another client, so next to a connection only public ones count.
+        No attribute is tracked for a native object, a global service or a well-known client. A class from an installed
+        package may be the user's own or an unknown client. So if its object holds something like a connection, only the
+        public attributes are tracked. `is_data_by_id` caches that test during one snapshot.
         """
         cls, scope, is_record = type(instance), self._scope, kind_of(instance) == "record"
         if not is_record and (is_native(cls) or scope.name_of(instance) is not None):
@@ -110,56 +147,70 @@ class SharedState:
         is_infrastructure = cls is not SimpleNamespace and scope.is_infrastructure(cls.__module__)
         if not (is_infrastructure or self._is_installed(instance)) or _is_container(instance):
             return "all"
-        return "none" if is_infrastructure else "all" if scope.holds_only_data(instance, known) else "public"
+        return "none" if is_infrastructure else "all" if scope.holds_only_data(instance, is_data_by_id) else "public"
 
     def _is_installed(self, instance: Any) -> bool:
+        """Return whether an object's class is from an installed package that is not well-known infrastructure."""
         module = type(instance).__module__
         return self._scope.is_library(module) and not self._scope.is_infrastructure(module)
 
     def _is_newly_tracked(self, node: Node) -> bool:
-        """Return whether release 0.2.0 ignored the changes of a node, because it is in an installed class's object."""
-        return any(self._may_be_client(one.holder) for one in node.lineage[1:])
+        """Return whether release 0.2.0 ignored the changes of a node, because it is inside a possible client."""
+        return any(self._may_be_client(ancestor.holder) for ancestor in node.lineage[1:])
 
     def _may_be_client(self, instance: Any) -> bool:
+        """Return whether an object may be an API client: it is of an installed class, and is not just a container."""
         return self._is_installed(instance) and not _is_container(instance)
 
     # ------------------------------------------------------------ the first pass
 
     async def watch(self, step: str, body: Callable[[], Awaitable[Any]]) -> Any:
-        """Run one try of a step, and compare the data whenever its task resumes or suspends."""
+        """Run one try of a step and return its result, comparing the data whenever its task resumes or suspends."""
         return await self._watch(step, body)
 
     @coroutine
     def _watch(self, step: str, body: Callable[[], Awaitable[Any]]) -> Generator[Any, Any, Any]:
+        """Drive the step's coroutine by hand, to observe the data around each stretch between two suspensions.
+
+        No other task runs during such a stretch, so its changes are attributed to the step. Changes made while the step
+        is suspended have no known owner.
+        """
         self.begin(step)
-        awaited: Any = body()  # a generator, if another state watches it too
-        inner, parts_left = awaited if isinstance(awaited, Generator) else awaited.__await__(), _PARTS_PER_TRY
+        awaitable: Any = body()  # This is a generator if the tracker of another shared object watches the step too.
+        inner, parts_left = awaitable if isinstance(awaitable, Generator) else awaitable.__await__(), _PARTS_PER_TRY
         resume: Callable[[], Any] = partial(inner.send, None)
         while True:
+            # Each stretch costs two snapshots, one before and one after.
             is_watched = (parts_left := parts_left - 2 * self._last.size) > 0
             try:
-                waited = resume()
+                yielded = resume()
             except StopIteration as stop:
                 return stop.value
             finally:
                 if is_watched:
                     self._observe(step)
             try:
-                resume = partial(inner.send, (yield waited))
+                resume = partial(inner.send, (yield yielded))
             except GeneratorExit:
                 inner.close()
                 raise
-            except BaseException as error:  # noqa: BLE001 - passed on
+            # noqa: BLE001 - it is thrown into the step's coroutine
+            except BaseException as error:  # noqa: BLE001
                 resume = partial(inner.throw, error)
             if parts_left > 2 * self._last.size:
                 self._observe(None)
 
     def begin(self, step: str) -> None:
-        """Note the start of a try. Without `watch`, its changes cannot be told from those of concurrent steps."""
+        """Note the start of a try, and undo the replayed changes of an interrupted earlier try of the same step.
+
+        Unless the try runs in `watch`, its changes cannot be distinguished from those of concurrent steps.
+        """
         self.catch_up()
         if self._running:
             self._observe(None)
-        else:  # a replay repeats the changes that the workflow has made meanwhile
+        # Start from a new baseline. What the workflow has changed since the last step needs no record, because a replay
+        # runs that code again.
+        else:
             self._stored = self._last = self._snapshot()
             self._observations, self._has_overlap = [], False
             self._private = _private_data(self._last)
@@ -173,6 +224,7 @@ class SharedState:
             self._repeated.setdefault(step, self._last)
 
     def _snapshot(self) -> Snapshot:
+        """Take a snapshot of the root, reusing the unchanged parts of the last one."""
         earlier = self._last if self._last.readings else self._recent.get(self._name, self._last)
         self._recent[self._name] = snapshot = earlier.retaken(self._root, partial(self._extent_of, {}))
         return snapshot
@@ -180,12 +232,16 @@ class SharedState:
     def _observe(self, owner: str | None) -> None:
         snapshot = self._snapshot()
         if differences := self._last.differences(snapshot):
-            kept = without_renewals(differences, self._may_be_client)
-            self._observations.append(_Observation(kept, owner, frozenset(self._running)))
+            data_changes = without_renewals(differences, self._may_be_client)
+            self._observations.append(_Observation(data_changes, owner, frozenset(self._running)))
             self._last = snapshot
 
     def record(self, step: str, name: str) -> dict[str, Any] | None:
-        """Return the changes to store in the record of a step that has ended; None if nothing has changed.
+        """Return the changes to store with a step that has ended, or None if there are none or the step never began.
+
+        Args:
+            step: the step's position.
+            name: the step's name, for messages.
 
         Raises:
             WorkflowDefinitionError: a change cannot be stored.
@@ -201,26 +257,31 @@ class SharedState:
         if not observations:
             return None
         record: dict[str, Any] = {"changes": self._changes(stored, name)}
-        if self._has_overlap and any(one.owner is None for one in observations):
+        if self._has_overlap and any(observation.owner is None for observation in observations):
             record["settles"] = True
-        for one in observations:
-            self._add_unfinished(record, one)
+        for observation in observations:
+            self._add_unfinished(record, observation)
         return record if any(record.values()) else None
 
     def _changes(self, stored: Snapshot, name: str) -> list[dict[str, Any]]:
-        found, report_loss = stored.differences(self._last), partial(self._report_loss, name)
-        differences = without_renewals(found, self._may_be_client)
-        kept = set(map(id, differences))
-        for path in (one.node.name for one in found if id(one) not in kept):
+        """Return the patches from the snapshot `stored` to the newest one, and warn of each omitted credential."""
+        all_differences, report_loss = stored.differences(self._last), partial(self._report_loss, name)
+        differences = without_renewals(all_differences, self._may_be_client)
+        unfiltered_ids = set(map(id, differences))
+        for path in (difference.node.name for difference in all_differences if id(difference) not in unfiltered_ids):
             self._warn(f"step {name!r} has changed a credential of {path}, which a replay will not do")
-        self.has_new_changes |= any(self._is_newly_tracked(one.node) for one in differences)
+        self.has_new_changes |= any(self._is_newly_tracked(difference.node) for difference in differences)
         for _ in range(_READ_TRIES - 1):
             with suppress(RuntimeError):  # the thread of another step has changed a dict that was being read
                 return PatchWriter(stored).changes(differences, report_loss)
         return PatchWriter(stored).changes(differences, report_loss)
 
     def _add_unfinished(self, record: dict[str, Any], observation: _Observation) -> None:
-        """Add to a record what the steps that are still running have changed, or may have changed."""
+        """Add to a record how to undo an observation's changes, for each unfinished step that may have made them.
+
+        If the owner of a change is unknown, or the change cannot be undone, only its location is stored, under
+        ``doubts``.
+        """
         for step in self._running & (observation.running if observation.owner is None else {observation.owner}):
             for difference in observation.differences:
                 holder = difference.node.holder
@@ -230,16 +291,20 @@ class SharedState:
                     undo = None
                 if undo is not None:
                     record.setdefault("undo", {}).setdefault(step, []).append(undo)
-                elif holder in self._last and not isinstance(difference.after, set):  # adding twice does no harm
+                # A set needs no entry, because adding a member twice does no harm.
+                elif holder in self._last and not isinstance(difference.after, set):
                     with suppress(UnstorableError):  # the change itself is reported as lost
-                        doubt = [path_of(self._last.node_of(holder)), _keys(difference)]
-                        record.setdefault("doubts", {}).setdefault(step, []).append(doubt)
+                        location = [path_of(self._last.node_of(holder)), _keys(difference)]
+                        record.setdefault("doubts", {}).setdefault(step, []).append(location)
 
     def _check_repetition(self, step: str, name: str) -> None:
-        doubts, before = self._doubts.pop(step, []), self._repeated.pop(step, None)
+        """Warn if a repeated step has changed something that its interrupted try may have changed already."""
+        uncertain_changes, before = self._doubts.pop(step, []), self._repeated.pop(step, None)
         for difference in [] if before is None else before.differences(self._last):
             keys = _keys(difference)
-            if any(holder is difference.node.holder and set(keys) & set(old) for holder, old in doubts):
+            if any(
+                holder is difference.node.holder and set(keys) & set(old_keys) for holder, old_keys in uncertain_changes
+            ):
                 self._warn(
                     f"step {name!r} was interrupted and has run again, so it may have changed {difference.node.name} "
                     "twice: its first try ran beside another step, in a thread or task whose changes cannot be told "
@@ -247,6 +312,7 @@ class SharedState:
                 )
 
     def _check_private_data(self, name: str) -> None:
+        """Warn if the step called `name` has changed a private attribute that is not tracked."""
         before, self._private = self._private, _private_data(self._last)
         for path, content in self._private.items():
             if before.get(path, content) != content:
@@ -256,7 +322,16 @@ class SharedState:
     def _report_loss(self, name: str, difference: Difference, key: Any, error: UnstorableError) -> None:
         """Warn of a change that cannot be stored, or fail the attempt.
 
-        A replay recreates a cache, or a client that is created on first use. Anything else would be missing.
+        A warning is enough for what a replay will probably recreate: a cache such as ``deps._cache``, or a client that
+        replaces None on first use. It is also enough for an object that exists outside the run. If the guess is wrong,
+        the replayed code misses the change. Any other loss is an error, as is every loss in a strict workflow, except
+        where release 0.2.0 ignored the change.
+
+        Args:
+            name: the step's name.
+            difference: the change.
+            key: the attribute or key whose value cannot be stored; `ABSENT` if the change has no key.
+            error: why the value cannot be stored.
         """
         node = difference.node
         path = node.name + ("" if key is ABSENT else f".{key}" if difference.part == "attributes" else f"[{key!r}]")
@@ -264,6 +339,8 @@ class SharedState:
         is_first_use = (
             key is not ABSENT and kind_of(error.part) == "object" and difference.before.get(key, ABSENT) is None
         )
+        # A cache is a private attribute, a new attribute that its class also defines (as with `cached_property`), or
+        # anything inside an object that is neither a container nor a record.
         is_cache = (
             "._" in path
             or (
@@ -271,7 +348,7 @@ class SharedState:
                 and key not in difference.before
                 and hasattr(type(node.holder), str(key))
             )
-            or any(kind_of(one.holder) == "object" for one in node.lineage[1:])
+            or any(kind_of(ancestor.holder) == "object" for ancestor in node.lineage[1:])
         )
         is_error = self._is_strict or not (is_first_use or is_cache or self._scope.reaches(node.holder))
         if is_error and not self._is_newly_tracked(node):
@@ -280,56 +357,66 @@ class SharedState:
         self._warn(f"step {name!r} {problem}")
 
     def enter(self) -> None:
-        """Add one to its `users`."""
+        """Register a step call that shares the object."""
         self.users += 1
 
     def leave(self, step: str | None) -> None:
-        """Remove one of its `users`. The step may have ended without a record."""
+        """Unregister a step call, which may have ended without a record. `step` is None if the call never executed."""
         self.users -= 1
         self._running -= {step}
 
     # -------------------------------------------------------------------- replay
 
     def apply(self, record: dict[str, Any], *, has_displaced_steps: bool) -> None:
-        """Apply the changes of a record. With `has_displaced_steps`, as after a retry, warn of an overwritten value.
+        """Apply the changes of a record, and keep its undo information for the steps that will run again.
+
+        Args:
+            record: what the method `record` returned in an earlier pass.
+            has_displaced_steps: whether a retry executes earlier steps again. A reused record may then overwrite a
+                newer value, which causes a warning.
 
         Raises:
-            LookupError: the data has no such path, or a class is not loaded.
+            LookupError: a recorded path does not exist in the data, or a class is not loaded.
         """
         overwritten = PatchReader(self._root).apply(record["changes"], self._scope.reaches)
         if overwritten and has_displaced_steps and "settles" not in record:
-            path = "".join(one if isinstance(one, str) else repr(one) for one in overwritten[0])
+            path = "".join(segment if isinstance(segment, str) else repr(segment) for segment in overwritten[0])
             problem = "has overwritten it with the value from before the retry, although it has changed since"
             self._warn(f"a step that changed {path} was not run again, and {problem}")
         for step, undos in record.get("undo", {}).items():
             self._undo.setdefault(step, []).extend(action_of(undo, self._root) for undo in undos)
-        for step, doubts in record.get("doubts", {}).items():
-            changes = (_DoubtfulChange(PatchReader(self._root).find(at), keys) for at, keys in doubts)
+        for step, locations in record.get("doubts", {}).items():
+            changes = (
+                _DoubtfulChange(PatchReader(self._root).find(holder_path), keys) for holder_path, keys in locations
+            )
             self._doubts.setdefault(step, []).extend(changes)
 
     def catch_up(self, until: Callable[[], None] | None = None) -> None:
-        """Run the `waiting` actions: all of them, or up to and including `until`."""
+        """Apply the replayed records that are queued in `waiting`: all of them, or up to and including `until`."""
         while self.waiting and (until is None or until in self.waiting):
             self.waiting.popleft()()
 
 
 def _is_container(instance: Any) -> bool:
-    """Return whether a value is a collection, or a record that holds no function or client, as an agent does."""
+    """Return whether a value only holds data: a collection, or a record without a function or client among its fields.
+
+    An agent may be a dataclass, but it holds functions, so it is not a container.
+    """
     if kind_of(instance) == "record":
         return LIVE.isdisjoint(map(kind_of, attributes_of(instance).values()))
     return kind_of(instance) != "object" or issubclass(type(instance), Collection)
 
 
 def _private_data(snapshot: Snapshot) -> dict[str, bytes]:
-    """Return the content of the private attributes that a snapshot has left out, by path."""
-    found = {}
-    for reading in snapshot.partly_read:
-        node = snapshot.node_of(reading.holder)
-        for name, value in attributes_of(reading.holder).items():
-            if name not in reading.attributes and kind_of(value) not in LIVE:
-                with suppress(TooLargeError, RuntimeError):  # or a thread is changing it
-                    found[f"{node.name}.{name}"] = as_json(Content(_PRIVATE_PARTS).read(value))
-    return found
+    """Return the serialized content of the private attributes that a snapshot has left out, by path."""
+    content_by_path = {}
+    for copy in snapshot.partly_read:
+        node = snapshot.node_of(copy.holder)
+        for name, value in attributes_of(copy.holder).items():
+            if name not in copy.attributes and kind_of(value) not in LIVE:
+                with suppress(TooLargeError, RuntimeError):  # RuntimeError means that a thread is changing the value.
+                    content_by_path[f"{node.name}.{name}"] = as_json(Content(_PRIVATE_PARTS).read(value))
+    return content_by_path
 
 
 def _keys(difference: Difference) -> list[str]:

@@ -1,22 +1,28 @@
-"""The signals that end code which is not to go on. No `Exception`s: ``except Exception`` cannot swallow them."""
+"""The internal exceptions with which the runtime stops code that must not continue.
+
+Those that pass through workflow code derive from `BaseException`, so that ``except Exception`` cannot swallow them.
+They are unrelated to the signals of the operating system.
+"""
 
 from __future__ import annotations
 
 
 class Unwind(BaseException):
-    """Takes a run's code out of memory. Not an `Exception`, so that ``except Exception`` cannot swallow it."""
+    """Unwinds a run's code so that it leaves this worker's memory, for example when the run is parked."""
 
 
 class BranchStopped(BaseException):
-    """Ends an operation whose branch was stopped. Code gets a `CancelledError` instead; see `core/groups.py`."""
+    """Ends an operation whose branch was stopped. The user's code gets a `CancelledError`; see `core/groups.py`."""
 
 
 class ChapterEnded(BaseException):
-    """Ends the code of a run that begins again with other input. Steps in ``finally`` run before that.
+    """Ends the code of a run that has called `ctx.continue_with`, and so starts a new chapter with other input.
+
+    Steps in ``finally`` blocks run before the new chapter starts.
 
     Attributes:
-        data: JSON of what it begins with.
-        unread: where in the code people were asked, and it has not seen the answer.
+        data: the input of the next chapter, as JSON.
+        unread: an ordered set with the positions of the requests whose answers the code has not seen.
     """
 
     def __init__(self, data: bytes) -> None:
@@ -26,4 +32,4 @@ class ChapterEnded(BaseException):
 
 
 class StoppedEarly(Exception):
-    """A step ended because its run told it to stop. What it returned is no result, and no workflow receives this."""
+    """Ends a try that was cut off or asked to stop. Its return value is discarded, and no workflow sees this error."""

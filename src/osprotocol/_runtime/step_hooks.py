@@ -1,4 +1,9 @@
-"""Runs `@around_step` hooks around one try of a step, in the worker or in a step process."""
+"""Runs the `@around_step` hooks around one try of a step, in the worker or in a step process.
+
+A hook is a generator function that gets the current step and yields once. Its ``yield`` returns the step's result or
+raises the step's exception. The result is why `contextlib.contextmanager` cannot drive the hooks. This module also has
+`named_arguments`, which provides `current_step().arguments`.
+"""
 
 from __future__ import annotations
 
@@ -18,15 +23,18 @@ Hook = Callable[[Any], Any]
 
 
 class Hooks(ExitStack):
-    """The hooks of the step that runs here.
+    """A context manager that runs hooks around the current step. The first hook is the outermost.
+
+    The constructor already runs each hook up to its ``yield``, and leaving the block runs the rest.
 
     Attributes:
-        result: the step's, for the ``yield`` of each hook.
+        result: the step's result. Set it before leaving the block, because each hook's ``yield`` returns it.
     """
 
     def __init__(self, hooks: Iterable[Hook]) -> None:
         super().__init__()
         self.result: Any = None
+        # If a hook raises, this temporary stack passes the error to the hooks that were already entered.
         with ExitStack() as entered:
             for hook in hooks:
                 entered.enter_context(self._entered(hook))
@@ -34,8 +42,15 @@ class Hooks(ExitStack):
 
     @contextmanager
     def _entered(self, hook: Hook) -> Iterator[None]:
-        made = hook(running.get())
-        generator: Any = getattr(made, "gen", made)  # with @contextmanager
+        """Run one hook around the block. The hook cannot suppress an exception of the block.
+
+        Raises:
+            WorkflowDefinitionError: the hook does not yield exactly once.
+        """
+        returned = hook(running.get())
+        # A hook that has `@contextmanager` returns an object whose attribute `gen` is the generator.
+        generator: Any = getattr(returned, "gen", returned)
+        # `self` is only a sentinel for a generator that ends without yielding.
         if next(generator, self) is not self:
             try:
                 yield
@@ -53,7 +68,11 @@ class Hooks(ExitStack):
 
 
 def with_hooks(definition: StepDefinition, hooks: tuple[Hook, ...]) -> StepDefinition:
-    """Return a definition whose function runs within hooks, until its coroutine has ended or its generator is read."""
+    """Return a copy of a step's definition whose function runs inside the hooks.
+
+    The hooks end only after a returned coroutine has finished and any iterators in the result have been read, because
+    both still run the step's code.
+    """
 
     async def finish(entered: Hooks, stack: ExitStack, coroutine: Coroutine[Any, Any, Any]) -> Any:
         with stack:
@@ -65,6 +84,7 @@ def with_hooks(definition: StepDefinition, hooks: tuple[Hook, ...]) -> StepDefin
             entered = stack.enter_context(Hooks(hooks))
             value = definition.function(*args, **kwargs)
             if isinstance(value, Coroutine):
+                # A sync function has returned a coroutine, so `finish` takes over the open hooks.
                 return finish(entered, stack.pop_all(), value)
             entered.result = value
             return definition.result.drain(entered.result)
@@ -78,11 +98,15 @@ def with_hooks(definition: StepDefinition, hooks: tuple[Hook, ...]) -> StepDefin
 
 
 def named_arguments(function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
-    """Return the arguments of a call by name, with defaults. If they do not fit, positional ones are numbered."""
+    """Return the arguments of a call by parameter name, including defaults.
+
+    If the arguments do not fit the function's signature, the positional ones get the keys "1", "2" and so on.
+    """
     try:
         bound = inspect.Signature(parameters_of(function)).bind_partial(*args, **kwargs)
     except (TypeError, ValueError):  # a decorator changes them, or the function has no signature
         return {str(number): value for number, value in enumerate(args, 1)} | kwargs
     bound.apply_defaults()
-    unpack = getattr(function, "__osp_arguments__", dict)  # a Django task's step takes them as a list and a dict
+    # The step of a Django task takes the task's arguments as a list and a dict, and has a function that names them.
+    unpack = getattr(function, "__osp_arguments__", dict)
     return unpack(**bound.arguments)

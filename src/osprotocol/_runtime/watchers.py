@@ -1,6 +1,8 @@
-"""Detects calls of agent frameworks in `ctx.host` that no adapter makes durable.
+"""Loads the watchers that warn when an agent framework is used in `ctx.host` without its adapter.
 
-A program that forgets an adapter does not import it either, so the watcher of each loaded framework is imported here.
+Without an adapter, the framework's calls are not durable. A *watcher* is a module that hooks into one framework when it
+is imported, and logs a warning about such calls. A program that forgets an adapter does not import it either, so each
+`ctx.host` imports the watchers of the frameworks that are loaded.
 """
 
 from __future__ import annotations
@@ -15,17 +17,19 @@ _WATCHERS: dict[str, str] = {
     "langchain_core.callbacks": "osprotocol.agents._langchain.warnings",
     "pydantic_ai.agent": "osprotocol.agents._pydantic_ai.warnings",
 }
-"""By a module that only the framework has, the module that starts watching it when imported."""
+"""The watchers that have not been imported yet, each by a module whose presence shows that its framework is loaded."""
 
 on_library_task: list[Callable[[str], None]] = []
-"""Called with the name of a library's module when it creates a task in hosted code, outside of steps."""
+"""Callbacks that get the name of a library's module when it creates a task in hosted code, outside of steps."""
 
 
 def load_watchers(warn: Callable[[str], None]) -> None:
-    """Import the watchers of the frameworks that are loaded by now."""
+    """Import the watcher of each loaded framework, once per process. If an import fails, pass a message to `warn`."""
     for framework in [name for name in _WATCHERS if name in sys.modules]:
         watcher = _WATCHERS.pop(framework)
         try:
-            Context().run(import_module, watcher)  # outside the run, which a missing internal would fail
-        except ImportError as error:  # a version of the framework that no adapter is for
+            # Import in an empty context. Inside the run's context, a missing internal of the framework would fail the
+            # run.
+            Context().run(import_module, watcher)
+        except ImportError as error:  # the adapter does not support this version of the framework
             warn(f"calls of {framework.partition('.')[0]} that are not durable go unnoticed: {error}")
