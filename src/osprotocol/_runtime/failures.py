@@ -1,4 +1,10 @@
-"""What is told of an exception that ended a step or a run: its text, its members, and the frames of the user's code."""
+"""Describes the exception that ended a step or a run, for the journal and for logs.
+
+Exceptions come from the user's code, so their text may be huge or invalid Unicode, and even `str` may raise. The
+functions here return text of bounded length, and tracebacks with only the user's frames. They also keep the notes that
+name *failed items*, the inputs of a fan-out such as `ctx.map` for which a step failed, and decide whether an error
+rules out a retry.
+"""
 
 from __future__ import annotations
 
@@ -12,14 +18,16 @@ from osprotocol._introspection.tracebacks import user_entries_in
 from osprotocol.errors import RecordedTraceback, TerminalError
 
 _MEMBERS = 5
+"""The maximum number of members that the text of an exception group names."""
 _NAMED_ITEMS = 5
-"""The most failed items that one error names."""
+"""The maximum number of failed items that one error names."""
 REMOTE_TRACEBACK = "__osp_traceback__"
-"""The attribute in which an exception from a step process has its traceback."""
+"""The attribute that holds the formatted traceback of an exception from a step process."""
 _FAILED_ITEMS = "__osp_items__"
-"""The attribute in which an exception has those of its notes that name failed items."""
+"""The attribute that lists which of an exception's notes name failed items."""
 _RECORDED = f"{RecordedTraceback.__module__}.{RecordedTraceback.__name__}:"
-# What was recorded is a traceback already: its own heading would only stand in the way, also inside of a group.
+# The text of a `RecordedTraceback` is a traceback already, so the line with its class name is removed. Inside an
+# exception group, that line is indented with spaces and bars.
 _HEADING = re.compile(rf"^[ |]*{re.escape(_RECORDED)} *\n", re.MULTILINE)
 
 
@@ -28,11 +36,12 @@ def text_of(error: BaseException) -> str:
     try:
         text = str(error)
         if isinstance(error, BaseExceptionGroup):
-            members = [f"{type(one).__name__}: {text_of(one)}" for one in error.exceptions[:_MEMBERS]]
-            more = len(error.exceptions) - _MEMBERS
-            text = f"{text}: {'; '.join(members)}{f'; and {more} more' if more > 0 else ''}"
-    except Exception as failed:  # noqa: BLE001 - the user's code may raise anything
-        text = f"(its text cannot be had: {type(failed).__name__})"
+            members = [f"{type(member).__name__}: {text_of(member)}" for member in error.exceptions[:_MEMBERS]]
+            omitted_count = len(error.exceptions) - _MEMBERS
+            text = f"{text}: {'; '.join(members)}{f'; and {omitted_count} more' if omitted_count > 0 else ''}"
+    except Exception as str_error:  # noqa: BLE001 - the user's code may raise anything
+        text = f"(its text cannot be had: {type(str_error).__name__})"
+    # The round trip replaces lone surrogates, which UTF-8 cannot encode.
     return text[: limits.TEXT_CHARACTERS].encode("utf-8", "replace").decode()
 
 
@@ -45,20 +54,20 @@ def printed(show: Callable[[object], str], obj: object) -> str:
 
 
 def summary_of(error: BaseException) -> str:
-    """Type and text in one line of at most ERROR_CHARACTERS."""
+    """Return an exception's type and text on one line of at most `limits.ERROR_CHARACTERS`."""
     line = " ".join(f"{type(error).__name__}: {text_of(error)}".split())
     return line if len(line) <= limits.ERROR_CHARACTERS else f"{line[: limits.ERROR_CHARACTERS - 1]}…"
 
 
 def error_info(error: BaseException) -> dict[str, Any]:
-    """What is stored of an exception that ended a run or step, without its traceback."""
+    """Return the stored fields of an exception: its type, its message, and the ``code`` of its class if it has one."""
     info = {"type": type(error).__name__, "message": text_of(error)}
     code = getattr(type(error), "code", None)
     return {**info, "code": code} if isinstance(code, str) else info
 
 
 def note_items(error: BaseException, items: Sequence[str]) -> None:
-    """Add notes that name the failed items of an exception. They replace those of an earlier use of that object."""
+    """Add notes that name failed items to an exception, replacing any from an earlier raise of the same object."""
     attributes = remove_item_notes(vars(error))  # `add_note` fails on a frozen dataclass
     if items:
         attributes["__notes__"] = [*attributes.get("__notes__", ()), *items]
@@ -66,16 +75,19 @@ def note_items(error: BaseException, items: Sequence[str]) -> None:
 
 
 def remove_item_notes(attributes: dict[str, Any]) -> dict[str, Any]:
-    """Remove what `note_items` has added from the attributes of an object, and return them."""
+    """Remove what `note_items` has added from an object's attribute dict, in place, and return that dict."""
     if _FAILED_ITEMS in attributes:
         items = attributes.pop(_FAILED_ITEMS)
-        if own_notes := [note for note in attributes.pop("__notes__", ()) if note not in items]:
-            attributes["__notes__"] = own_notes
+        if other_notes := [note for note in attributes.pop("__notes__", ()) if note not in items]:
+            attributes["__notes__"] = other_notes
     return attributes
 
 
 def failed_items_of(error: BaseException) -> list[str]:
-    """Return the texts of the failed items that led to an error: its own, else those of its members or its cause."""
+    """Return the descriptions of the first few failed items that led to an error.
+
+    These are the error's own items, or else those of its members or of its cause.
+    """
     items: list[str] = []
     pending, seen = [error], set[int]()
     while pending:
@@ -83,54 +95,63 @@ def failed_items_of(error: BaseException) -> list[str]:
         if id(current) in seen:  # a member that was raised again leads back to its group
             continue
         seen.add(id(current))
-        earlier = current.__cause__ or (None if current.__suppress_context__ else current.__context__)
-        if own := vars(current).get(_FAILED_ITEMS):
-            items += own
+        cause = current.__cause__ or (None if current.__suppress_context__ else current.__context__)
+        if own_items := vars(current).get(_FAILED_ITEMS):
+            items += own_items
         elif isinstance(current, BaseExceptionGroup):
             pending += reversed(current.exceptions)
-        elif earlier is not None:
-            pending.append(earlier)
+        elif cause is not None:
+            pending.append(cause)
     return list(dict.fromkeys(items))[:_NAMED_ITEMS]
 
 
-def traceback_of(error: BaseException, *, whole: bool = True) -> str | None:
-    """The traceback of an exception in the user's own frames, at most TRACEBACK_CHARACTERS; None where there are none.
+def traceback_of(error: BaseException, *, include_recorded: bool = True) -> str | None:
+    """Return an exception's formatted traceback with only the user's frames, or None if it has no such frames.
+
+    The middle of a text longer than `limits.TRACEBACK_CHARACTERS` is cut out.
 
     Args:
-        error: with its causes and, if it is a group, its members.
-        whole: False leaves out what was recorded, and told, when a step or a child run failed.
+        error: the exception. Its causes and the members of a group are included.
+        include_recorded: whether to include the tracebacks of failed steps and child runs, which were already recorded
+            and reported when those failed.
     """
     if REMOTE_TRACEBACK in vars(error):
         remote: str | None = vars(error)[REMOTE_TRACEBACK]
         return remote
     try:
-        told = traceback.TracebackException.from_exception(error, compact=True)
+        description = traceback.TracebackException.from_exception(error, compact=True)
     except Exception:  # noqa: BLE001 - a `__getattr__` may raise anything, as that of a restored `HTTPError` does
-        plain = type(type(error).__name__, (Exception,), {"__module__": type(error).__module__})(text_of(error))
-        told = traceback.TracebackException(type(plain), plain, error.__traceback__)
-    if not _keep_users_frames(told, error, whole=whole):
+        stand_in = type(type(error).__name__, (Exception,), {"__module__": type(error).__module__})(text_of(error))
+        description = traceback.TracebackException(type(stand_in), stand_in, error.__traceback__)
+    if not _keep_users_frames(description, error, include_recorded=include_recorded):
         return None
-    text = _HEADING.sub("", "".join(told.format())).rstrip().encode("utf-8", "replace").decode()
+    text = _HEADING.sub("", "".join(description.format())).rstrip().encode("utf-8", "replace").decode()
     if len(text) <= limits.TRACEBACK_CHARACTERS:
         return text
-    # What began it stands first, what it ended in last.
+    # Keep both ends: the original cause comes first, and the final exception last.
     half = limits.TRACEBACK_CHARACTERS // 2
     return f"{text[:half]}\n[... {len(text) - 2 * half} characters ...]\n{text[-half:]}"
 
 
-def _keep_users_frames(told: traceback.TracebackException, error: BaseException, *, whole: bool) -> bool:
-    """Remove all other frames from the description of an error and its causes. Return whether any frame is left."""
-    pending: list[tuple[traceback.TracebackException | None, BaseException | None]] = [(told, error)]
+def _keep_users_frames(
+    description: traceback.TracebackException, error: BaseException, *, include_recorded: bool
+) -> bool:
+    """Remove all but the user's frames from the description of an error, its causes and its members.
+
+    Return whether any frame is left. Unless `include_recorded` is true, also remove each cause that is a
+    `RecordedTraceback`.
+    """
+    pending: list[tuple[traceback.TracebackException | None, BaseException | None]] = [(description, error)]
     has_frames = False
     while pending:
         described, raised = pending.pop()
         if described is None or raised is None:
             continue
-        users_files = {entry.file for entry in user_entries_in(raised.__traceback__)}
-        described.stack[:] = [summary for summary in described.stack if summary.filename in users_files]
+        user_files = {entry.file for entry in user_entries_in(raised.__traceback__)}
+        described.stack[:] = [summary for summary in described.stack if summary.filename in user_files]
         has_frames = has_frames or bool(described.stack)
         cause = described.__cause__
-        if not whole and cause is not None and next(cause.format_exception_only()).startswith(_RECORDED):
+        if not include_recorded and cause is not None and next(cause.format_exception_only()).startswith(_RECORDED):
             described.__cause__ = None
         pending += [(described.__cause__, raised.__cause__), (described.__context__, raised.__context__)]
         if isinstance(raised, BaseExceptionGroup):
@@ -138,15 +159,24 @@ def _keep_users_frames(told: traceback.TracebackException, error: BaseException,
     return has_frames
 
 
-def is_terminal(error: BaseException, around: frozenset[int] = frozenset()) -> bool:
-    """Whether trying again cannot help; for several failures, whether it can help none of them."""
-    seen = set(around)  # a member that was raised again leads back to its group
+def is_terminal(error: BaseException, enclosing_ids: frozenset[int] = frozenset()) -> bool:
+    """Return whether an error rules out a retry. An exception group does if all its members do.
+
+    The first exception in the chain of causes that has an answer decides. A `TerminalError` and the quitting of a
+    debugger are terminal. The runtime can override the answer either way with the attribute ``__osp_terminal__``, as it
+    does for the failure of a child run.
+
+    Args:
+        error: the exception.
+        enclosing_ids: for the recursion, the ids of the exceptions that were visited on the way to this member.
+    """
+    seen = set(enclosing_ids)  # a member that was raised again leads back to its group
     current: BaseException | None = error
     while current is not None and id(current) not in seen:
         seen.add(id(current))
-        told: bool | None = getattr(current, "__osp_terminal__", None)
-        if told is not None or isinstance(current, TerminalError) or debugger.is_quit(current):
-            return told is not False
+        override: bool | None = getattr(current, "__osp_terminal__", None)
+        if override is not None or isinstance(current, TerminalError) or debugger.is_quit(current):
+            return override is not False
         if isinstance(current, BaseExceptionGroup):
             return all(is_terminal(member, frozenset(seen)) for member in current.exceptions)
         current = current.__cause__ or current.__context__

@@ -1,6 +1,8 @@
-"""Copies of exceptions that any log handler may have: with type, stack and causes, but without secrets and variables.
+"""Makes copies of exceptions that are safe to pass to any log handler.
 
-Error trackers read an exception's attributes and the variables of its frames, so a filter on the text is not enough.
+Error trackers read an exception's attributes and the variables of its frames, so redacting the logged text is not
+enough. A copy keeps the type, the user's frames and the causes, but has a redacted text and neither attributes nor
+variables. `cause_of` uses such a copy to describe why a run failed.
 """
 
 from __future__ import annotations
@@ -27,7 +29,14 @@ _FRAME = re.compile(r'^  File "(.+)", line (\d+),? in (.+)$', re.MULTILINE)
 
 
 class FailedStep(NamedTuple):
-    """What a step has raised. `copy` is None in a replay, which has only the record."""
+    """The exception that a step has raised.
+
+    Attributes:
+        name: the name of the step.
+        error_type: the name of the exception's class.
+        message: the exception's text.
+        copy: a redacted copy of the exception; None in a replay, which has only the record.
+    """
 
     name: str
     error_type: str
@@ -36,51 +45,61 @@ class FailedStep(NamedTuple):
 
 
 failed_steps: WeakKeyDictionary[BaseException, FailedStep] = WeakKeyDictionary()
-"""By the `RecordedTraceback` that the workflow receives as the cause of the step's error."""
+"""The failures of steps, by the `RecordedTraceback` that the workflow receives as the cause of each step's error."""
 
 
 def cause_of(error: BaseException) -> Cause:
-    """Return what made a run fail. If the workflow only let a step's error through, it is what the step raised."""
+    """Return why a run failed. If the workflow only let a step's error propagate, describe what the step raised."""
     step, error_type = None, type(error).__name__
-    for one in chain_of(error):
-        failed = failed_steps.get(one) if isinstance(one, RecordedTraceback) else None
-        if failed is not None or isinstance(one, StepFailedError | StepTimedOutError):
-            step = failed.name if failed is not None else vars(one).get("step")
-            error_type = failed.error_type if failed is not None else vars(one).get("error_type", type(one).__name__)
+    for linked in chain_of(error):
+        failed_step = failed_steps.get(linked) if isinstance(linked, RecordedTraceback) else None
+        if failed_step is not None or isinstance(linked, StepFailedError | StepTimedOutError):
+            step = failed_step.name if failed_step is not None else vars(linked).get("step")
+            error_type = (
+                failed_step.error_type
+                if failed_step is not None
+                else vars(linked).get("error_type", type(linked).__name__)
+            )
             break
+    # Only the error that an operation raises in the workflow has a position, so the workflow has not wrapped this
+    # error.
     recorded = error.__cause__ if "__osp_position__" in vars(error) else None
     copy = redacted_copy(recorded if isinstance(recorded, RecordedTraceback) and recorded in failed_steps else error)
-    places = [(frame.file, frame.line) for one in chain_of(copy) for frame in user_entries_in(one.__traceback__)[-1:]]
-    return Cause(step, error_type, tuple(places), copy, tuple(failed_items_of(error)))
+    locations = [
+        (frame.file, frame.line) for linked in chain_of(copy) for frame in user_entries_in(linked.__traceback__)[-1:]
+    ]
+    return Cause(step, error_type, tuple(locations), copy, tuple(failed_items_of(error)))
 
 
 def chain_of(error: BaseException) -> Iterator[BaseException]:
-    """Yield an exception, its members and its causes."""
+    """Yield an exception and its causes, including the first member of each group, up to `_MOST_ERRORS` in all."""
     pending, seen = [error], set[int]()
     while pending and len(seen) < _MOST_ERRORS:
-        if id(one := pending.pop()) not in seen:
-            seen.add(id(one))
-            yield one
-            earlier = one.__cause__ if one.__suppress_context__ else one.__context__
-            pending += [] if earlier is None else [earlier]
-            pending += one.exceptions[:1] if isinstance(one, BaseExceptionGroup) else ()
+        if id(current := pending.pop()) not in seen:
+            seen.add(id(current))
+            yield current
+            cause = current.__cause__ if current.__suppress_context__ else current.__context__
+            pending += [] if cause is None else [cause]
+            pending += current.exceptions[:1] if isinstance(current, BaseExceptionGroup) else ()
 
 
 def redacted_copy(error: BaseException) -> BaseException:
-    """Return a copy of an exception and its causes, with the frames of the user's code."""
+    """Return a redacted copy of an exception and its causes, with only the frames of the user's code."""
     try:
         return _copy(error, set())
     except Exception:  # noqa: BLE001 - its class may override any attribute, and the failure must still be recorded
-        plain = _stand_in(type(error).__qualname__, type(error).__module__, _redacted(text_of(error)))
-        return plain.with_traceback(_traceback_of(user_entries_in(error.__traceback__)))
+        stand_in = _stand_in(type(error).__qualname__, type(error).__module__, _redacted(text_of(error)))
+        return stand_in.with_traceback(_traceback_of(user_entries_in(error.__traceback__)))
 
 
 def _copy(error: BaseException, seen: set[int]) -> BaseException:
     seen.add(id(error))
-    if isinstance(error, RecordedTraceback) and (failed := failed_steps.get(error)) is not None:
-        if failed.copy is not None:
-            return failed.copy
-        return _with_recorded(_stand_in(failed.error_type, "builtins", _redacted(failed.message)), error.traceback)
+    if isinstance(error, RecordedTraceback) and (failed_step := failed_steps.get(error)) is not None:
+        if failed_step.copy is not None:
+            return failed_step.copy
+        return _with_recorded(
+            _stand_in(failed_step.error_type, "builtins", _redacted(failed_step.message)), error.traceback
+        )
     copy = _of_same_type(error, seen)
     notes = vars(error).get("__notes__")
     for note in notes if isinstance(notes, list) else ():
@@ -88,9 +107,9 @@ def _copy(error: BaseException, seen: set[int]) -> BaseException:
     if REMOTE_TRACEBACK in vars(error):
         return _with_recorded(copy, vars(error)[REMOTE_TRACEBACK] or "")
     link = "__cause__" if error.__suppress_context__ else "__context__"
-    earlier = getattr(error, link)
-    if earlier is not None and id(earlier) not in seen and len(seen) < _MOST_ERRORS:
-        BaseException.__setattr__(copy, link, _copy(earlier, seen))  # also for a frozen dataclass
+    cause = getattr(error, link)
+    if cause is not None and id(cause) not in seen and len(seen) < _MOST_ERRORS:
+        BaseException.__setattr__(copy, link, _copy(cause, seen))  # `setattr` would fail on a frozen dataclass.
     return copy.with_traceback(_traceback_of(user_entries_in(error.__traceback__)))
 
 
@@ -99,17 +118,28 @@ def _redacted(text: str) -> str:
 
 
 def _of_same_type(error: BaseException, seen: set[int]) -> BaseException:
-    """Return an exception with the redacted text. Its class is only named alike if the text needs the attributes."""
+    """Return a new exception of the same class with the redacted text, and without attributes.
+
+    If the class cannot produce that text without its attributes, return a stand-in whose class only has the same name.
+    A group becomes a built-in group of copies.
+    """
     cls = type(error)
     if isinstance(error, BaseExceptionGroup):
-        members = [_copy(one, seen) for one in error.exceptions[: max(1, _MOST_ERRORS - len(seen))]]
+        members = [_copy(member, seen) for member in error.exceptions[: max(1, _MOST_ERRORS - len(seen))]]
         return BaseExceptionGroup(_redacted(error.message), members)
     if isinstance(error, RecordedTraceback):
         return RecordedTraceback(_redacted(error.traceback))
     text = _redacted(text_of(error))
-    plain = tuple(_redacted(one) if isinstance(one, str) else one for one in error.args if type(one) in (str, int))
-    for args in () if hasattr(cls, "__del__") else (plain, (text,)):
+    plain_args = tuple(
+        _redacted(argument) if isinstance(argument, str) else argument
+        for argument in error.args
+        if type(argument) in (str, int)
+    )
+    # Try the redacted arguments, and then the text as the only argument. A class with a finalizer is not instantiated,
+    # because the finalizer would run on an object that was never initialized.
+    for args in () if hasattr(cls, "__del__") else (plain_args, (text,)):
         with suppress(Exception):  # the class is the user's, and its methods may raise anything
+            # The class may be a singleton, and the original must not be changed.
             if (copy := cls.__new__(cls)) is error:
                 break
             BaseException.__init__(copy, *args)
@@ -119,19 +149,25 @@ def _of_same_type(error: BaseException, seen: set[int]) -> BaseException:
 
 
 def _stand_in(name: str, module: str, text: str) -> BaseException:
+    """Return an exception with this text, of a new class that has the given qualified name and module."""
     cls = type(name.rpartition(".")[2], (Exception,), {"__module__": module, "__qualname__": name, STAND_IN: True})
-    made: BaseException = cls(text)
-    return made
+    stand_in: BaseException = cls(text)
+    return stand_in
 
 
 def _with_recorded(copy: BaseException, text: str) -> BaseException:
-    """Give a copy the last stack in a recorded traceback, and as its cause what precedes it, or all of a group."""
-    earlier, _, last = text.rpartition(f"\n{_HEADING}")
-    found = [] if _GROUP_HEADING in last else _FRAME.findall(last)
-    frames = [TracebackEntry(file, int(line), function) for file, line, function in found]
-    earlier = earlier.strip().rpartition("\n\n")[0] if frames else text  # without the sentence that joins the two
-    if earlier:
-        BaseException.__setattr__(copy, "__cause__", RecordedTraceback(_redacted(earlier)))
+    """Give a copy the frames and the cause from a formatted traceback, and return the copy.
+
+    The last stack in `text` becomes the copy's traceback, and the text before it becomes its cause. If no frames can be
+    parsed, as for an exception group, the whole text becomes the cause.
+    """
+    cause_text, _, last_stack = text.rpartition(f"\n{_HEADING}")
+    matches = [] if _GROUP_HEADING in last_stack else _FRAME.findall(last_stack)
+    frames = [TracebackEntry(file, int(line), function) for file, line, function in matches]
+    # Drop the last paragraph, which is Python's sentence that joins the two tracebacks.
+    cause_text = cause_text.strip().rpartition("\n\n")[0] if frames else text
+    if cause_text:
+        BaseException.__setattr__(copy, "__cause__", RecordedTraceback(_redacted(cause_text)))
     return copy.with_traceback(_traceback_of(frames))
 
 

@@ -1,7 +1,12 @@
-"""Replays a run without any effect, to find out what changed code would do. Workers and `osp check` share it.
+"""Replays a run without any effect, to find out whether it would continue with changed code.
 
-A run without the record of a patch took the old code, unless the new code was first deployed without `ctx.patched`.
-Rehearsing both ways shows which.
+Workers and `osp check` share this module. `ReplayCheck` replays a journal once, and stops where the run would do
+something new.
+
+A *patch* is a name that the code passes to `ctx.patched` to choose between its old and new path. A run without the
+record of a patch normally took the old path. But it took the new one if that code was first deployed without
+`ctx.patched`. So `check_replay` replays the run with various patches *assumed* to be true, and picks the result that
+fits the journal best.
 """
 
 from __future__ import annotations
@@ -27,7 +32,7 @@ from osprotocol.errors import ApprovalRejectedError
 from osprotocol.workflow import Workflow
 
 _PASSES = 64
-"""At most so many sets of patches are tried."""
+"""The maximum number of nonempty sets of patches that `check_replay` tries."""
 
 
 class Distance(NamedTuple):
@@ -62,7 +67,14 @@ class _QuietClaim(Claim):
 
 
 class ReplayCheck(Attempt):
-    """An attempt that unwinds where it would do something new."""
+    """An attempt that only replays: it writes nothing, logs nothing, and unwinds where it would do something new.
+
+    Call `finish`, and then read the attributes.
+
+    Attributes:
+        differences: the mismatches between the code and the journal, in the order in which they were found.
+        problem: why the run would not continue with this code; None if it would.
+    """
 
     _buffer, _claim = _DiscardingBuffer, _QuietClaim
 
@@ -70,6 +82,7 @@ class ReplayCheck(Attempt):
         history = History()
         JournalReader(history, workflow._source_version_by_former).read(events)
         super().__init__(worker, workflow, state, history)
+        # This hold is never released, so no new operation can start.
         self.barrier.hold("check")
         self.differences: list[Difference] = []
         self.problem: str | None = None
@@ -77,46 +90,49 @@ class ReplayCheck(Attempt):
 
     @property
     def difference(self) -> Difference | None:
-        """Where the run would stop."""
+        """The first mismatch, at which the run would stop; None if there is none."""
         return self.differences[0] if self.differences else None
 
     async def finish(self) -> None:
-        """Replay the code. Then `problem` says why the run would not continue, if it would not."""
+        """Replay the code to the end of the journal, and set `problem` if the run would not continue."""
         self.worker.variables.copy().run(self.start, execute(self))
         try:
             async with asyncio.timeout(limits.REHEARSAL_MS / 1_000):
                 await self._ended.wait()
         except TimeoutError:
-            how = f"awaited something that is not from its context for over {limits.REHEARSAL_MS} ms"
-            if not self.stop_if_unclaimed(f"it {how}"):
+            behavior = f"awaited something that is not from its context for over {limits.REHEARSAL_MS} ms"
+            if not self.stop_if_unclaimed(f"it {behavior}"):
                 self.eviction.leave(None)
-                self.problem = f"Its code {how}"
+                self.problem = f"Its code {behavior}"
         if self.difference is not None:
             self.problem = self.difference.text
 
     def pump(self) -> None:
-        """Deliver the next outcome. When all are delivered and every branch is suspended, the run has passed."""
+        """Deliver the next recorded outcome. Once all are delivered and every branch is waiting, end the check."""
         if self.pending_work.is_code_running or self.claim.is_over:
             return
         if not self.cursor.is_caught_up:
             self._replay_next()
         elif self.history.crashes and self.scheduler.busy:
-            return  # hosted code is on its way to the call that may be in doubt
+            return  # Hosted code may still be on its way to a call that a crash interrupted, which must be checked too.
         elif all(branch.wait is not None for branch in self.scheduler.branches.values()):
             self.eviction.leave(None)
 
     def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
-        """Return no versions: a check is about this code alone."""
+        """Return no versions of other workers, because a check is about this code alone."""
         return set()
 
     def may_have_late_patch(self) -> bool:
+        """Return False, because a check must not start another check to confirm its patches."""
         return False
 
     def _stop_for(self, difference: Difference) -> None:
+        """Note a mismatch and unwind the code, instead of asking a person."""
         self.differences.append(difference)
         self.eviction.leave(None)
 
     def has_ended(self, error: BaseException | None, result: Any) -> None:
+        """Handle the end of the workflow's function, and wake `finish`."""
         if not self.claim.is_over:
             self.claim.move("end")
             self._judge(error)
@@ -126,19 +142,21 @@ class ReplayCheck(Attempt):
         error = self.diagnostics.verdict(error)
         if isinstance(error, ChapterEnded):
             error = None  # it continues in the next chapter
-        how = "it returned" if error is None else f"it raised {summary_of(error)}"
-        if self.cancellation.is_delivered or self.stop_if_unclaimed(how) or (error and self.stop_before_failure()):
+        ending = "it returned" if error is None else f"it raised {summary_of(error)}"
+        if self.cancellation.is_delivered or self.stop_if_unclaimed(ending) or (error and self.stop_before_failure()):
             return
-        is_cancel = isinstance(error, ApprovalRejectedError)
-        if error is not None and not is_cancel and not causes_of(error):
-            # Not for a failure in the journal: such a run fails with the old code as well.
-            self.problem = f"It would fail: {how}"
+        is_rejection = isinstance(error, ApprovalRejectedError)
+        if error is not None and not is_rejection and not causes_of(error):
+            # An error that a recorded failure has caused is no problem, because such a run fails with the old code as
+            # well.
+            self.problem = f"It would fail: {ending}"
 
 
 class ReplayTrial(ReplayCheck):
     """A check that takes the `assumed` patches, and goes on wherever a person could accept a difference."""
 
     def passes_over(self, difference: Difference) -> bool:
+        """Return whether to continue past a mismatch: one that was accepted, or an edited call outside `ctx.host`."""
         if super().passes_over(difference):
             return True
         if difference.edit is None or host_of(difference.key):
@@ -147,41 +165,64 @@ class ReplayTrial(ReplayCheck):
         return True
 
     async def finish_with(self, assumed: frozenset[str]) -> ReplayTrial:
-        """Replay the code, and withdraw the offers to accept a record whose own call came later."""
+        """Replay the code with these patches assumed, and return this trial.
+
+        A mismatch may look like an edited call, although the code makes the recorded call later on. Accepting the
+        record for the other call would then be wrong, so that offer is removed from every mismatch with the same old
+        and new name.
+        """
         self.assumed = assumed
         await self.finish()
-        edits = {one.edit[:2] for one in self.differences if one.edit and one.key in self.matcher.recalled}
-        for index, one in enumerate(self.differences):
-            if one.edit is not None and one.edit[:2] in edits:
-                self.differences[index] = one._replace(accept=None, edit=None)
+        disproved_edits = {
+            difference.edit[:2]
+            for difference in self.differences
+            if difference.edit and difference.key in self.matcher.recalled
+        }
+        for index, difference in enumerate(self.differences):
+            if difference.edit is not None and difference.edit[:2] in disproved_edits:
+                self.differences[index] = difference._replace(accept=None, edit=None)
         return self
 
     @property
     def distance(self) -> Distance:
-        """How badly the code fits the journal."""
-        left = self.cursor.remaining + len(self.matcher.replaced)
-        differences = sum("interrupted" not in one.values for one in self.differences)  # a crash proves no patch
-        return Distance(differences > 0, left + differences + self.matcher.loose)
+        """How badly the code fits the journal. Smaller is better, and ``(False, 0)`` is a perfect fit.
+
+        The first item is whether there is any mismatch. The second counts the mismatches and the records that were left
+        over, replaced or only loosely matched.
+        """
+        unmatched_count = self.cursor.remaining + len(self.matcher.replaced)
+        # A step that a crash may have interrupted is no evidence for or against a patch.
+        difference_count = sum("interrupted" not in difference.values for difference in self.differences)
+        return Distance(difference_count > 0, unmatched_count + difference_count + self.matcher.loose)
 
 
 async def check_replay(worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> ReplayTrial:
-    """Return the rehearsal that fits a journal best, with the fewest assumed patches."""
+    """Return the trial that fits a journal best, preferring fewer assumed patches.
+
+    This is a best-first search. It starts without patches, and extends each promising set by one of the patches that
+    its trial found to be false. It ends at a perfect fit, when no set is left, or after `_PASSES` sets.
+    """
     best = last = await ReplayTrial(worker, workflow, state, events).finish_with(frozenset())
-    seen: set[Hashable] = set()
+    seen_outcomes: set[Hashable] = set()
     tried: set[frozenset[str]] = set()
-    untried: dict[frozenset[str], _Priority] = {}
+    # The priority of a set of patches is the distance of the trial that it extends, and then its size.
+    priority_by_untried: dict[frozenset[str], _Priority] = {}
     while any(best.distance) and len(tried) < _PASSES:
-        # Only a patch that has changed something, and for no worse, is combined with others.
-        outcome = last.distance, tuple((one.text, one.accept) for one in last.differences), *last.matcher.new_calls
-        is_promising = last.distance <= best.distance and outcome not in seen
-        seen.add(outcome)
+        # A set is extended only if it has led to a new outcome, and fits no worse than the best so far.
+        outcome = (
+            last.distance,
+            tuple((difference.text, difference.accept) for difference in last.differences),
+            *last.matcher.new_calls,
+        )
+        is_promising = last.distance <= best.distance and outcome not in seen_outcomes
+        seen_outcomes.add(outcome)
         for assumed in (last.assumed | {name} for name in reversed(last.cursor.declined) if is_promising):
             if assumed not in tried:
-                untried.setdefault(assumed, _Priority(last.distance, len(assumed)))
-        if not untried:
+                priority_by_untried.setdefault(assumed, _Priority(last.distance, len(assumed)))
+        if not priority_by_untried:
             break
-        tried.add(assumed := min(untried, key=untried.__getitem__))
-        del untried[assumed]
+        tried.add(assumed := min(priority_by_untried, key=priority_by_untried.__getitem__))
+        del priority_by_untried[assumed]
         last = await ReplayTrial(worker, workflow, state, events).finish_with(assumed)
-        best = min(best, last, key=lambda one: one.distance)
+        best = min(best, last, key=lambda trial: trial.distance)
     return best

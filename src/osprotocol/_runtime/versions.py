@@ -1,4 +1,15 @@
-"""Old and new code on one database: what other workers can execute, from their rows in the table of workers."""
+"""Works out which runs other workers can execute, and with which code, from their rows in the table of workers.
+
+During a deploy, workers with old and new code share one database. A worker needs to know about the others, for example
+to leave a run to a worker whose code still matches its journal. Each worker advertises itself in three JSON columns:
+
+- ``workflows``: the code of each workflow that the worker has *selected* for execution, by name.
+- ``accepts``: every workflow that the worker has imported, by name, as a list of the fields of `Definition`.
+- ``queues``: the names of the worker's queues.
+
+A worker executes the runs of its selected workflows, and their descendants if it serves their queues. Rows of earlier
+releases lack some columns and fields. Parsed columns are cached, so callers must not modify the results.
+"""
 
 from __future__ import annotations
 
@@ -15,23 +26,31 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._values.json import decode_or
 
 Load: TypeAlias = Callable[[int], RunState | None]
+"""Returns the state of the run with a given key, or None if there is no such run."""
 _REQUIRED_PARTS = 3
+"""The number of fields of `Definition` that a valid entry in the column ``accepts`` has at least."""
 STARVED = ""
-"""The key of a worker's stuck runs in its column ``accepts``. No workflow has this name, so releases ignore it."""
+"""The key under which the column ``accepts`` lists a worker's stuck runs.
+
+No workflow has this name, so older releases ignore the entry.
+"""
 
 
 class Definition(NamedTuple):
-    """A workflow as one worker has it.
+    """A workflow as one worker has it. It is stored as a list, so add new fields at the end, with a default.
 
     Attributes:
-        code: its version, else a digest of its source.
-        input_code: also changes with the types of its parameters, wherever they are defined.
-        is_served: its queue is one of the worker's.
-        schedule: the rule and zone that it declares, if the worker stores schedules.
-        is_target: the worker has selected it, or all workflows.
-        module: where it is defined; empty for an earlier release.
-        source: its code together with a digest of its source, if it has a version; see `source_version`.
-        has_callbacks: its decorator has functions. An earlier release does not say, so it may.
+        code: the workflow's version, or else a digest of its source.
+        input_code: like `code`, but it also changes with the types of the parameters, wherever those are defined.
+        version: the version that the workflow declares, if any.
+        queue: the queue that the workflow declares.
+        is_served: whether that queue is one of the worker's.
+        schedule: the rule and time zone that the workflow declares, if the worker stores schedules.
+        is_target: whether the worker has selected this workflow, or all workflows, whatever its queue.
+        module: where the workflow is defined; empty for an earlier release.
+        source: the code together with a digest of the source, if the workflow has a version; see `source_version`.
+        has_callbacks: whether the workflow's decorator has callbacks. An earlier release does not say, so the default
+            is True.
     """
 
     code: str
@@ -47,12 +66,24 @@ class Definition(NamedTuple):
 
     @property
     def source_version(self) -> str:
-        """As `code`, and also differs after an edit that keeps the version."""
+        """An id like `code`, which also changes after an edit that keeps the declared version."""
         return self.source or self.code
 
 
 class Peer(NamedTuple):
-    """A row of the query ``living_workers``. Workers of earlier releases leave the optional fields empty."""
+    """A worker, as a row of the query for live workers. Workers of earlier releases leave the optional fields empty.
+
+    Attributes:
+        key: the primary key of the worker's row.
+        id: the worker's id.
+        seen_at: the time of its last heartbeat, in microseconds.
+        workflows: the JSON column with its selected workflows; see `codes_in`.
+        accepts: the JSON column with all workflows that it has imported; see `known_in`.
+        abandoned_threads: how many of its threads still execute steps that were given up.
+        stopped_at: when it began to stop; None if it has not.
+        format: the newest journal format that it can execute.
+        queues: the JSON column with its queues; see `queues_in`.
+    """
 
     key: int
     id: str
@@ -65,13 +96,14 @@ class Peer(NamedTuple):
     queues: str | None = None
 
     def serves(self, workflow: str, queue: str) -> bool:
-        """Whether it has a workflow, and the queue that a start chose for it. The worker of a test has all queues."""
+        """Return whether the worker has imported a workflow, and serves the queue that a start has chosen for it."""
+        # A recent worker without a list of queues is the worker of a test, which serves all queues.
         if self.queues is None and self.format > FIRST_FORMAT:
             return workflow in known_in(self.accepts)
         return workflow in known_in(self.accepts) and queue in queues_in(self.queues, self.accepts)
 
     def calls_back(self, run: RunState) -> bool:
-        """Whether it calls the callbacks of a run's workflow: it has them, and the run's queue."""
+        """Return whether the worker calls the callbacks of a run: it has them, and it serves the run's queue."""
         _, definitions = definitions_in(self.workflows, self.accepts)
         if run.queue is not None:
             definitions = known_in(self.accepts) if self.serves(run.workflow, run.queue) else {}
@@ -79,72 +111,81 @@ class Peer(NamedTuple):
 
     def takes_runs(self, now: int) -> bool:
         """Whether it claims runs: it is not stopping, its event loop turns, and it has threads."""
+        # Workers of earlier releases do not report their health.
         if self.abandoned_threads is None:
             return True
         is_responsive = silent_since(self.seen_at, None, now) is None
         return is_responsive and self.stopped_at is None and self.abandoned_threads <= limits.ABANDONED_THREADS
 
     def definition_for(self, run: RunState, load: Load) -> Definition | None:
-        """The workflow with which it would execute a run; None if it does not execute that run."""
+        """Return the definition with which the worker would execute a run, or None if it would not execute the run."""
         selected, definitions = definitions_in(self.workflows, self.accepts)
+        # A queue that was chosen at the start replaces the queue that the workflow declares.
         if run.queue is not None:
             definitions = known_in(self.accepts) if self.serves(run.workflow, run.queue) else {}
+        # The run's workflow, or that of an ancestor, may be a target whose declared queue the worker does not serve.
         if run.workflow not in selected:
             selected = _with_targets(selected, self.accepts)
-        found = definitions.get(run.workflow) if run.format <= self.format else None
-        return found if found is not None and is_selected(run, selected, load) else None
+        definition = definitions.get(run.workflow) if run.format <= self.format else None
+        return definition if definition is not None and is_selected(run, selected, load) else None
 
 
 def codes_in(workflows: str) -> dict[str, Any]:
-    """The workflows that a worker executes, with their code, from its column ``workflows``."""
-    found: Any = decode_or(workflows, object, {})
-    if isinstance(found, list):  # the first release stored only names
-        return {name: "" for name in found if isinstance(name, str)}
-    return found if isinstance(found, dict) else {}
+    """Return the code of each workflow that a worker has selected, by name, from its column ``workflows``."""
+    decoded: Any = decode_or(workflows, object, {})
+    if isinstance(decoded, list):  # the first release stored only names
+        return {name: "" for name in decoded if isinstance(name, str)}
+    return decoded if isinstance(decoded, dict) else {}
 
 
 @lru_cache(maxsize=256)
 def definitions_in(workflows: str, accepts: str | None) -> tuple[frozenset[str], dict[str, Definition]]:
-    """The workflows that a worker executes, and all of its queues: the others it executes only as children."""
+    """Return the names of a worker's selected workflows, and the definitions of all workflows in its queues.
+
+    The worker executes a workflow that it has not selected only as a descendant of one that it has.
+    """
     codes = codes_in(workflows)
-    # An earlier release does not say which code is a version. A digest never equals the version of a run.
+    # An earlier release does not say whether a code is a version or a digest. Using it as the version is harmless,
+    # because a digest never equals the version of a run.
     definitions = {name: Definition(str(code), str(code), str(code)) for name, code in codes.items()}
-    definitions |= {name: one for name, one in known_in(accepts).items() if one.is_served}
+    definitions |= {name: definition for name, definition in known_in(accepts).items() if definition.is_served}
     return frozenset(codes), definitions
 
 
 @lru_cache(maxsize=256)
 def known_in(accepts: str | None) -> dict[str, Definition]:
-    """All workflows that a worker has imported, in whatever queue, from its column ``accepts``."""
-    found = decode_or(accepts, dict, {}) if accepts is not None else {}
+    """Return all workflows that a worker has imported, in any queue, by name, from its column ``accepts``."""
+    fields_by_name = decode_or(accepts, dict, {}) if accepts is not None else {}
     return {
-        name: Definition(*parts[: len(Definition._fields)])
-        for name, parts in found.items()
-        if isinstance(parts, list) and len(parts) >= _REQUIRED_PARTS
+        # A newer release may have appended fields that this one does not know.
+        name: Definition(*fields[: len(Definition._fields)])
+        for name, fields in fields_by_name.items()
+        if isinstance(fields, list) and len(fields) >= _REQUIRED_PARTS
     }
 
 
 @lru_cache(maxsize=256)
 def _with_targets(selected: frozenset[str], accepts: str | None) -> frozenset[str]:
+    """Return the names in `selected` together with those of the workflows that have `is_target`."""
     return selected | {name for name, definition in known_in(accepts).items() if definition.is_target}
 
 
 @lru_cache(maxsize=256)
 def queues_in(queues: str | None, accepts: str | None) -> frozenset[str]:
-    """The queues of a worker, from its columns of these names."""
+    """Return a worker's queues: those in its column ``queues``, and those of the workflows that it serves."""
     declared = (definition.queue for definition in known_in(accepts).values() if definition.is_served)
     return frozenset((*decode_or(queues or "[]", list, []), *declared))
 
 
 @lru_cache(maxsize=256)
 def starved_runs_in(accepts: str | None) -> dict[str, str]:
-    """The runs that a worker reports as stuck, each with the reason, from its column ``accepts``."""
-    found = decode_or(accepts, dict, {}).get(STARVED) if accepts is not None else None
-    return found if isinstance(found, dict) else {}
+    """Return the runs that a worker reports as stuck, each with the reason, from its column ``accepts``."""
+    reason_by_run = decode_or(accepts, dict, {}).get(STARVED) if accepts is not None else None
+    return reason_by_run if isinstance(reason_by_run, dict) else {}
 
 
 def is_selected(run: RunState, names: Collection[str], load: Load) -> bool:
-    """Whether a run, or a run above it, is of one of these workflows."""
+    """Return whether a run or one of its ancestors belongs to one of the named workflows."""
     current: RunState | None = run
     while current is not None and current.workflow not in names:
         current = None if current.parent is None else load(current.parent)
@@ -152,16 +193,27 @@ def is_selected(run: RunState, names: Collection[str], load: Load) -> bool:
 
 
 def definitions_elsewhere(
-    living: Iterable[tuple[Any, ...]], me: int | None, run: RunState, load: Load, now: int
+    worker_rows: Iterable[tuple[Any, ...]], own_key: int | None, run: RunState, load: Load, now: int
 ) -> list[Definition]:
-    """The workflows with which other workers would execute a run now."""
-    peers = (peer for peer in map(Peer._make, living) if peer.key != me and peer.takes_runs(now))
-    return [found for peer in peers if (found := peer.definition_for(run, load)) is not None]
+    """Return the definitions with which other workers would execute a run at this time, one for each such worker.
+
+    Args:
+        worker_rows: the rows of the live workers, with the fields of `Peer`.
+        own_key: the key of the worker to leave out, if any.
+        run: the run.
+        load: reads the run's ancestors.
+        now: the current time, in microseconds.
+    """
+    peers = (peer for peer in map(Peer._make, worker_rows) if peer.key != own_key and peer.takes_runs(now))
+    return [definition for peer in peers if (definition := peer.definition_for(run, load)) is not None]
 
 
-def declared_queues(living: Iterable[tuple[Any, ...]]) -> Mapping[str, str]:
-    """Return the queue of each workflow, as the newest worker that knows it declares it."""
-    oldest_first = [_queue_by_workflow(peer.accepts) for peer in map(Peer._make, living)]
+def declared_queues(worker_rows: Iterable[tuple[Any, ...]]) -> Mapping[str, str]:
+    """Return the queue of each workflow, as the newest worker that has imported the workflow declares it.
+
+    The rows of the live workers must be ordered from the oldest to the newest.
+    """
+    oldest_first = [_queue_by_workflow(peer.accepts) for peer in map(Peer._make, worker_rows)]
     return ChainMap(*reversed(oldest_first))
 
 
@@ -171,14 +223,17 @@ def _queue_by_workflow(accepts: str | None) -> dict[str, str]:
 
 
 def silent_since(seen_at: int, holds_since: int | None, now: int) -> int | None:
-    """Since when a worker's event loop has not turned, if that is too long; else None.
+    """Return since when a worker has been unresponsive, or None if its heartbeat is not overdue.
+
+    Heartbeats come from the worker's event loop, so a missing one shows that the loop is blocked. All times are in
+    microseconds.
 
     Args:
-        seen_at: its last sign of life. It gives one every few seconds while it holds runs, else rarely.
-        holds_since: the oldest of the last changes of the runs that it holds; None without any.
-        now: the time.
+        seen_at: the worker's last heartbeat. It sends one every few seconds while it holds runs, and otherwise rarely.
+        holds_since: the earliest of the times at which the runs that it holds last changed; None if it holds none.
+        now: the current time.
     """
-    most_us = limits.SILENT_WORKER_MS * US_PER_MS
-    if holds_since is not None and now - max(seen_at, holds_since) > most_us:
+    max_silence_us = limits.SILENT_WORKER_MS * US_PER_MS
+    if holds_since is not None and now - max(seen_at, holds_since) > max_silence_us:
         return max(seen_at, holds_since)
-    return seen_at if now - seen_at > limits.IDLE_HEARTBEAT_MS * US_PER_MS + most_us else None
+    return seen_at if now - seen_at > limits.IDLE_HEARTBEAT_MS * US_PER_MS + max_silence_us else None

@@ -224,7 +224,7 @@ class Completer:
 
     def _log_error(self, attempt: Attempt, what: str, error: Exception) -> None:
         text = with_items(f"{what} failed: {summary_of(error)}", failed_items_of(error))
-        trace = traceback_of(error, whole=False)
+        trace = traceback_of(error, include_recorded=False)
         self._logs.add(attempt.claim, "error", text, None, {"traceback": trace} if trace else {}, always=True)
 
     async def _is_retryable(self, attempt: Attempt, error: Exception) -> bool:

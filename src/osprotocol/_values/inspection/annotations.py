@@ -1,6 +1,8 @@
-"""The annotations and parameters of a function. Each annotation is resolved separately, on demand.
+"""Reads the parameters of a function, and resolves its annotations one at a time, on demand.
 
-An annotation that only a type checker can resolve therefore does not affect the others.
+The types of a workflow or step decide how its values are stored. `typing.get_type_hints` fails as a whole if one
+annotation cannot be resolved, for example because a name is imported only under ``if TYPE_CHECKING``. Here such an
+annotation does not affect the others. If it is needed, the missing import is found in the module's source and executed.
 """
 
 from __future__ import annotations
@@ -27,6 +29,8 @@ T = TypeVar("T")
 if sys.version_info >= (3, 14):
     from annotationlib import Format, get_annotations
 
+    # From Python 3.14, annotations are evaluated on first access, which raises for an undefined name. Strings avoid
+    # that.
     _signature = partial(inspect.signature, annotation_format=Format.STRING)
 
     def _raw_annotations(function: Any) -> dict[str, Any]:
@@ -40,7 +44,7 @@ else:
 
 
 def parameters_of(function: Callable[..., Any]) -> list[inspect.Parameter]:
-    """Return the parameters of a function; none if it has no signature, like some built-ins."""
+    """Return the parameters of a function, or an empty list if it has no signature, like some built-ins."""
     try:
         return list(_signature(function).parameters.values())
     except (TypeError, ValueError):
@@ -55,8 +59,8 @@ def code_of(function: Any) -> Any:
             function = function.func
         elif inspect.ismethod(function):
             function = function.__func__
-        elif not inspect.isroutine(function) and isinstance(vars_call := _call_of(function), FunctionType):
-            function = vars_call
+        elif not inspect.isroutine(function) and isinstance(call_method := _call_of(function), FunctionType):
+            function = call_method
         else:
             return function
 
@@ -67,7 +71,15 @@ def _call_of(instance: Any) -> Any:
 
 
 class Annotations:
-    """The annotations of a function."""
+    """Resolves the annotations of a function by parameter name, or by "return" for its result.
+
+    Attributes:
+        _raw: the annotations as written, which may be strings.
+        _globals: the globals of the function's module.
+        _owner: the qualified name of a method's class, which replaces `Self`; empty for other functions.
+        _locals: further names for the annotations: type parameters, variables of enclosing functions, and names that
+            `resolve` has imported.
+    """
 
     def __init__(self, function: Callable[..., Any]) -> None:
         function = code_of(function)
@@ -77,7 +89,9 @@ class Annotations:
         self._owner: str = (
             function.__qualname__.rpartition(".")[0].rpartition("<locals>")[2].lstrip(".") if is_function else ""
         )
-        self._locals: dict[str, Any] = {one.__name__: one for one in getattr(function, "__type_params__", ())}
+        self._locals: dict[str, Any] = {
+            type_param.__name__: type_param for type_param in getattr(function, "__type_params__", ())
+        }
         if isinstance(function, FunctionType) and "<locals>" in function.__code__.co_qualname:
             self._locals |= self._enclosing_locals(function)
 
@@ -88,19 +102,25 @@ class Annotations:
         return {name: value for name, value in variables.items() if name in words and _can_be_in_a_type(value)}
 
     def resolvable(self, *names: str) -> dict[str, Any]:
-        """Return those of the named annotations that resolve without an import. A missing annotation is `Any`."""
-        found = {}
+        """Return the named annotations that resolve without an import, by name. A missing annotation is `Any`."""
+        annotation_by_name = {}
         for name in names:
             with suppress(NameError, AttributeError, TypeError, SyntaxError):
-                found[name] = self._evaluate(name)
-        return found
+                annotation_by_name[name] = self._evaluate(name)
+        return annotation_by_name
 
     def resolve(self, name: str, what: str) -> Any:
-        """Resolve one annotation, importing what the module imports for it under ``if TYPE_CHECKING``.
+        """Return one resolved annotation, importing what the module imports for it under ``if TYPE_CHECKING``.
+
+        Args:
+            name: the name of a parameter, or "return". A missing annotation is `Any`.
+            what: describes the annotated value in error messages.
 
         Raises:
-            WorkflowDefinitionError: it names something that does not exist.
+            WorkflowDefinitionError: the annotation is invalid, or names something that is undefined or cannot be
+                imported.
         """
+        # Each round imports one missing name. A name that was already imported is an error, so the loop ends.
         while True:
             try:
                 return self._evaluate(name)
@@ -112,12 +132,14 @@ class Annotations:
                 raise WorkflowDefinitionError(what, f"its annotation {self._raw[name]!r} is invalid: {error}") from None
 
     def _evaluate(self, name: str) -> Any:
+        """Evaluate one annotation with the names that are available so far."""
+        # `get_type_hints` evaluates all annotations of its argument, so it gets an object with only this one.
         holder: Any = SimpleNamespace(__annotations__={name: self._raw.get(name, Any)})
-        found = get_type_hints(holder, self._globals, self._locals, include_extras=True)[name]
-        if found is Self and self._owner:
+        annotation = get_type_hints(holder, self._globals, self._locals, include_extras=True)[name]
+        if annotation is Self and self._owner:
             holder.__annotations__[name] = self._owner
             return get_type_hints(holder, self._globals, self._locals)[name]
-        return found
+        return annotation
 
     def _import(self, name: str, what: str) -> bool:
         try:
@@ -129,40 +151,52 @@ class Annotations:
 
 
 def names_in_fields(annotation: Any) -> dict[str, Any]:
-    """Return the names that the fields of a type's classes use and their modules import only for type checkers."""
-    found: dict[str, Any] = {}
+    """Return the namespace that is missing to resolve the fields of all classes in a type, including nested classes.
+
+    It has the names that those fields use and that their modules bind only under ``if TYPE_CHECKING``.
+    """
+    value_by_name: dict[str, Any] = {}
     pending, seen = [annotation], set()
     while pending:
         part = pending.pop()
         pending += [*get_args(part), *filter(None, [get_origin(part)])]
         for cls in part.__mro__ if isinstance(part, type) else ():
             namespace = getattr(sys.modules.get(cls.__module__), "__dict__", {})
-            raw = () if cls in seen or cls.__module__.startswith("pydantic.") else _raw_annotations(cls).values()
+            field_annotations = (
+                () if cls in seen or cls.__module__.startswith("pydantic.") else _raw_annotations(cls).values()
+            )
             seen.add(cls)
-            for name in _words_in(raw):
-                if name not in namespace and name not in found and not hasattr(builtins, name):
+            for name in _words_in(field_annotations):
+                if name not in namespace and name not in value_by_name and not hasattr(builtins, name):
                     with suppress(ImportError):  # code that needs the name reports it as undefined
-                        found |= _for_type_checkers(namespace, name)
-                pending.append(namespace.get(name, found.get(name)))
-            pending += raw
-    return found
+                        value_by_name |= _for_type_checkers(namespace, name)
+                pending.append(namespace.get(name, value_by_name.get(name)))
+            pending += field_annotations
+    return value_by_name
 
 
 def _words_in(annotations: Iterable[Any]) -> set[str]:
-    return set(re.findall(r"\w+", " ".join(str(one) for one in annotations if not isinstance(one, type))))
+    """Return every word in the text of the annotations, which includes all the names that they need."""
+    return set(
+        re.findall(r"\w+", " ".join(str(annotation) for annotation in annotations if not isinstance(annotation, type)))
+    )
 
 
 def _for_type_checkers(namespace: dict[str, Any], name: str) -> dict[str, Any]:
-    """Return the binding of a name under ``if TYPE_CHECKING`` in the module with these globals; empty if none."""
+    """Return ``{name: value}`` for a name that a module binds under ``if TYPE_CHECKING``, or else an empty dict.
+
+    `namespace` is the module's globals. If the name is bound by an import, that import is executed.
+    """
     source = "".join(linecache.getlines(namespace.get("__file__") or "", namespace))
     for statement in _guarded_statements(source):
-        if found := _defined_by(statement, name, namespace.get("__package__")):
-            return found
+        if binding := _defined_by(statement, name, namespace.get("__package__")):
+            return binding
     return {}
 
 
 @lru_cache(maxsize=16)
 def _guarded_statements(source: str) -> list[ast.AST]:
+    """Return all syntax nodes inside the ``if TYPE_CHECKING`` blocks of a module's source."""
     try:
         nodes = ast.walk(ast.parse(source))
     except SyntaxError:  # the file has changed since it was imported
@@ -172,19 +206,24 @@ def _guarded_statements(source: str) -> list[ast.AST]:
 
 
 def _defined_by(statement: ast.AST, name: str, package: str | None) -> dict[str, Any]:
+    """Return ``{name: value}`` if a statement imports or assigns the name, or else an empty dict.
+
+    An import is executed, relative to `package`. An assignment is not: its expression becomes a `ForwardRef`.
+    """
     match statement:
         case ast.Import(names):
-            for one in names:
-                if (one.asname or one.name.partition(".")[0]) == name:
-                    module = import_module(one.name)
-                    return {name: module if one.asname else sys.modules[name]}
+            for alias in names:
+                if (alias.asname or alias.name.partition(".")[0]) == name:
+                    module = import_module(alias.name)
+                    # Without `as`, `import a.b` binds the top-level package.
+                    return {name: module if alias.asname else sys.modules[name]}
         case ast.ImportFrom(source, names, level):
-            for one in names:
-                if (one.asname or one.name) == name:
+            for alias in names:
+                if (alias.asname or alias.name) == name:
                     path = resolve_name("." * level + (source or ""), package)
                     module = import_module(path)
-                    is_member = hasattr(module, one.name)
-                    return {name: getattr(module, one.name) if is_member else import_module(f"{path}.{one.name}")}
+                    is_member = hasattr(module, alias.name)
+                    return {name: getattr(module, alias.name) if is_member else import_module(f"{path}.{alias.name}")}
         case ast.Assign([ast.Name(target)], value) | ast.AnnAssign(ast.Name(target), _, ast.expr() as value):
             if target == name:
                 return {name: ForwardRef(ast.unparse(value))}
@@ -194,6 +233,8 @@ def _defined_by(statement: ast.AST, name: str, package: str | None) -> dict[str,
 
 
 class _Deferred:
+    """A proxy that creates its target on the first access to an attribute."""
+
     def __init__(self, make: Callable[[], Any]) -> None:
         self._make = cache(make)
 
@@ -207,4 +248,5 @@ def deferred(make: Callable[[], T]) -> T:
 
 
 def _can_be_in_a_type(value: Any) -> bool:
+    """Return whether an annotation could refer to a value: a class, a function, a module or a typing construct."""
     return callable(value) or inspect.ismodule(value) or type(value).__module__ in ("types", "typing")
