@@ -29,7 +29,16 @@ from osprotocol.workflow import StepDefinition
 
 
 class Call(NamedTuple):
-    """What a step process executes."""
+    """What a step process executes. `dump_call` pickles a plain tuple with these fields, in this order.
+
+    Attributes:
+        function: the step's function.
+        codec: the step's own codec, if it has one.
+        args: the positional arguments.
+        kwargs: the keyword arguments.
+        is_task_kept: the field of the same name in the step's `StepDefinition`, which the process rebuilds.
+        hooks: the `@around_step` hooks.
+    """
 
     function: Any
     codec: StepCodec[Any] | None
@@ -38,11 +47,17 @@ class Call(NamedTuple):
     is_task_kept: bool | None
     hooks: tuple[Hook, ...]
     start_hooks: list[Hook]
-    """Only named so that the process imports their modules, which registers them."""
+    """The hooks for starts of runs. They are sent only so that the process imports their modules, which registers
+    them."""
 
 
 class _Pickler(pickle.Pickler):
-    """Also pickles the function below a decorator, and notes the modules that it names."""
+    """A pickler that can also pickle a function below its decorators, and that collects the modules it refers to.
+
+    Attributes:
+        file: the pickled bytes.
+        modules: the source of each module that the step process must import, by name.
+    """
 
     def __init__(self, definition: StepDefinition) -> None:
         self.file = io.BytesIO()
@@ -51,13 +66,14 @@ class _Pickler(pickle.Pickler):
         self._definition = definition
 
     def reducer_override(self, obj: Any) -> Any:
+        # These functions rebuild the other objects, so they must be pickled in the standard way.
         if obj is _function_at or obj is _codec_at or obj is _bound:
             return NotImplemented
         if type(obj) is MethodType:
             return _bound, (obj.__func__, obj.__self__)
-        if obj is self._definition.options.codec and (holder := self._holder_of_codec()) is not None:
-            self._note(holder.module)
-            return _codec_at, tuple(holder)
+        if obj is self._definition.options.codec and (codec_location := self._holder_of_codec()) is not None:
+            self._note(codec_location.module)
+            return _codec_at, tuple(codec_location)
         if isinstance(obj, type):
             self._note(obj.__module__)
         elif callable(obj) and (isinstance(obj, FunctionType) or "__wrapped__" in getattr(obj, "__dict__", ())):
@@ -68,15 +84,27 @@ class _Pickler(pickle.Pickler):
         return NotImplemented
 
     def _holder_of_codec(self) -> Location | None:
-        """The step whose decorator has the codec. The import makes it again, so it need not be picklable."""
+        """Return the location of the step whose decorator has the codec, or None if there is no such step.
+
+        Importing that step creates the codec again, so the codec need not be picklable.
+        """
         location = locate(code_of(self._definition.function))
         for depth, layer in enumerate(layers_at(location.module, location.name) if location else ()):
-            marked = getattr(layer, "__osp_step__", None)
-            if location and marked is not None and marked.options.codec is self._definition.options.codec:
+            layer_definition = getattr(layer, "__osp_step__", None)
+            if (
+                location
+                and layer_definition is not None
+                and layer_definition.options.codec is self._definition.options.codec
+            ):
                 return location._replace(depth=depth)
         return None
 
     def _note(self, module: str) -> None:
+        """Add a module to `modules`, if it has a file.
+
+        Raises:
+            PicklingError: the module is a ``__main__`` without a file, which another process cannot import.
+        """
         if module in self.modules:
             return
         source = source_of(module)
@@ -89,14 +117,17 @@ class _Pickler(pickle.Pickler):
 def dump_call(
     definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> tuple[bytes, dict[str, Module]]:
-    """The pickled call, and the modules that it needs.
+    """Return the pickled call, and the modules that a step process must import to unpickle it.
 
     Raises:
-        WorkflowDefinitionError: another process cannot get the function or the codec.
+        WorkflowDefinitionError: another process cannot get the function, the codec or a hook, or importing the main
+            script would run the program again.
         InvalidValueError: an argument cannot be pickled.
     """
-    importable = [one for one in start_hooks.values() if (at := locate(one)) and at.module != MAIN]
-    pickler, hooks = _Pickler(definition), (tuple(step_hooks.values()), importable)
+    importable_start_hooks = [
+        hook for hook in start_hooks.values() if (location := locate(hook)) and location.module != MAIN
+    ]
+    pickler, hooks = _Pickler(definition), (tuple(step_hooks.values()), importable_start_hooks)
     try:
         pickler.dump((definition.function, definition.options.codec, args, kwargs, definition.is_task_kept, *hooks))
     except Exception as error:  # noqa: BLE001 - pickling calls the user's code
@@ -114,37 +145,41 @@ def _rejection(
     """The error that names the part of a call that cannot be pickled."""
     step, function = f"step {definition.options.name!r}", definition.function
 
-    def obstacle(part: Any) -> str | None:
+    def pickling_problem(part: Any) -> str | None:
         try:
             _Pickler(definition).dump(part)
-        except Exception as failed:  # noqa: BLE001 - pickling calls the user's code
-            return f"cannot be pickled for process=True ({summary_of(failed)})"
+        except Exception as pickling_error:  # noqa: BLE001 - pickling calls the user's code
+            return f"cannot be pickled for process=True ({summary_of(pickling_error)})"
         return None
 
-    if isinstance(function, MethodType) and (why := obstacle(function.__self__)):
-        return WorkflowDefinitionError(step, f"its object {why}; use a function with plain arguments")
-    hooks = ((f"around_step hook {qualified_name(one)}", one) for one in step_hooks.values())
-    for what, part in (("function", function), ("codec", definition.options.codec), *hooks):
-        if why := obstacle(part):
-            return WorkflowDefinitionError(step, f"its {what} {why}; define it at the top level of a module")
+    if isinstance(function, MethodType) and (problem := pickling_problem(function.__self__)):
+        return WorkflowDefinitionError(step, f"its object {problem}; use a function with plain arguments")
+    hooks = ((f"around_step hook {qualified_name(hook)}", hook) for hook in step_hooks.values())
+    for part_name, part in (("function", function), ("codec", definition.options.codec), *hooks):
+        if problem := pickling_problem(part):
+            return WorkflowDefinitionError(step, f"its {part_name} {problem}; define it at the top level of a module")
     advice = "pass plain data, and open files and connections in the step"
     for name, value in named_arguments(function, args, kwargs).items():
-        if why := obstacle(value):
-            return InvalidValueError(f"argument {name!r} of {step}", (("$", f"{why}; {advice}"),))
+        if problem := pickling_problem(value):
+            return InvalidValueError(f"argument {name!r} of {step}", (("$", f"{problem}; {advice}"),))
     return InvalidValueError(f"the call of {step}", (("$", f"cannot be pickled ({summary_of(error)}); {advice}"),))
 
 
 class _Unpickler(pickle.Unpickler):
+    """An unpickler that imports each module from the file that the worker has used."""
+
     def __init__(self, payload: bytes, modules: dict[str, Module]) -> None:
         super().__init__(io.BytesIO(payload))
         self._modules = modules
 
     def find_class(self, module: str, name: str) -> Any:
         load_module(module, self._modules.get(module))
-        found = super().find_class(module, name)
-        return self._importing(found) if found is _function_at or found is _codec_at else found
+        member = super().find_class(module, name)
+        return self._importing(member) if member is _function_at or member is _codec_at else member
 
     def _importing(self, find: Any) -> Any:
+        """Wrap `_function_at` or `_codec_at` so that it first imports the module that its arguments name."""
+
         def import_and_find(module: str, name: str, depth: int) -> Any:
             load_module(module, self._modules.get(module))
             return find(module, name, depth)
@@ -153,11 +188,12 @@ class _Unpickler(pickle.Unpickler):
 
 
 def load_call(payload: bytes, modules: dict[str, Module]) -> Call:
-    """What `dump_call` has pickled. Imports what it names."""
+    """Unpickle the result of `dump_call`, importing the modules that it refers to."""
     return Call(*_Unpickler(payload, modules).load())
 
 
 def _function_at(module: str, name: str, depth: int) -> Any:
+    """Return the function at a `Location`, whose module must be loaded."""
     layers = layers_at(module, name)
     if depth >= len(layers):
         raise ImportError(f"importing {module} does not define {name}; define it at the top level of the module")
@@ -165,6 +201,7 @@ def _function_at(module: str, name: str, depth: int) -> Any:
 
 
 def _codec_at(module: str, name: str, depth: int) -> Any:
+    """Return the codec of the step at a `Location`."""
     return _function_at(module, name, depth).__osp_step__.options.codec
 
 

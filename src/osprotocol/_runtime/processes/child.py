@@ -1,4 +1,10 @@
-"""A step process: it executes one call after the other, on its main thread."""
+"""The main loop of a step process, which executes one call at a time on its main thread.
+
+A step process executes the steps with ``process=True`` for one worker, and is reused for many calls. For each
+`Request`, it copies the worker's environment, imports the step, calls it, and sends back a ``returned`` or ``raised``
+event. The result is serialized here, so generators and codecs work as they do in a thread. `guard.py` calls `serve`,
+and `messages.py` defines the protocol.
+"""
 
 from __future__ import annotations
 
@@ -41,16 +47,21 @@ if TYPE_CHECKING:
 
 
 class _ProgramStarted(BaseException):
-    """An import connects a client. Not an `Exception`, so that the program cannot catch it and go on."""
+    """Aborts an import that connects a client, which suggests that the import is running the user's whole program.
+
+    It is not an `Exception`, so that the program's error handling does not catch it and continue.
+    """
 
 
 def serve(requests: int, events: int) -> None:
-    """Execute calls until the worker closes the socket that they come from."""
+    """Execute calls until the worker closes the socket `requests`. Both arguments are file descriptors."""
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)  # or a kill would lose what the step has printed
     django_connections.pools.are_ours = True
     readable = select.poll()
     readable.register(requests, select.POLLIN)
+    # The worker also uses the request socket for the exception that stops a call. A signal handler reads that, so it
+    # gets a second reader, which does not wait for data.
     reader, executor = Reader(requests), _Executor(Events(events), Reader(requests, lambda: bool(readable.poll(0))))
     current.engine_for_start = executor.open_engine
     while True:
@@ -61,10 +72,28 @@ def serve(requests: int, events: int) -> None:
         if not isinstance(request, Request):
             return  # the worker has stopped a call that had just ended
         executor.execute(request)
+        # Free the pickled arguments while the process waits for the next call.
         del request
 
 
 class _Executor:
+    """Executes the calls of this process, and holds the state that lasts from one call to the next.
+
+    Args:
+        events: sends events to the worker.
+        errors: reads the exceptions with which the worker stops a call.
+
+    Attributes:
+        _client: the task that connects the current call's client, once the call has needed one.
+        _variables: the worker's environment variables as of the last request.
+        _path: the worker's `sys.path` as of the last request.
+        _imported: the modules that earlier requests have loaded.
+        _loop: the event loop for async steps, created on first use.
+        _flush: the last export of tracing spans, which may still be under way.
+        _has_connected: whether the current request's imports have tried to connect a client.
+        _has_django: whether Django has been set up.
+    """
+
     def __init__(self, events: Events, errors: Reader) -> None:
         self._limit = SoftLimit(errors, events)
         self._client: asyncio.Task[Client] | None = None
@@ -78,7 +107,7 @@ class _Executor:
         self._has_connected = self._has_django = False
 
     def execute(self, request: Request) -> None:
-        """Execute a call, and report how it ended."""
+        """Execute a call, and send the worker its result or exception."""
         step = ProcessStep(self._events, request)
         current.worker_target = request.target
         outcome: tuple[Any, ...]
@@ -86,6 +115,7 @@ class _Executor:
             call = self._load(request)
             step.call = call.function, call.args, call.kwargs
             definition = _define(call, request.name)
+            # Reject an unusable result type before the function has any effect.
             definition.result.check()
             if request.only_loads:
                 self._events.send("returned", request.number)
@@ -103,9 +133,10 @@ class _Executor:
         flush_output()
         if self._events.is_forked:
             os._exit(0)  # the step has forked, and this copy must not take calls
-        opened, self._client = self._client, None
-        if opened is not None and opened.done() and opened.exception() is None:
-            opened.get_loop().run_until_complete(opened.result().close())
+        client_task, self._client = self._client, None
+        if client_task is not None and client_task.done() and client_task.exception() is None:
+            client_task.get_loop().run_until_complete(client_task.result().close())
+        # The last progress must reach the worker before the outcome does.
         step.flush_progress()
         kind, *details = outcome
         self._events.send(kind, request.number, *details)
@@ -113,25 +144,39 @@ class _Executor:
             self._flush = tracer.flush()  # now, because this process may be killed at any time
 
     async def open_engine(self) -> Engine:
-        """Return the engine of the step's own client, or else of one that stays open until the call ends."""
+        """Return the engine with which the step starts runs, as in ``task.delay(...)``.
+
+        That is the engine of the step's own client, if it has connected one. Otherwise a client is opened, and kept
+        until the call ends.
+
+        Raises:
+            NoClientError: the step has no client, and the caller is not on this process's event loop for steps.
+        """
         if current.connected() is not None:
             return current.current_engine()
         if asyncio.get_running_loop() is not self._loop:
             raise NoClientError("a step process has no client on this event loop, where task.delay(...) needs none")
         self._client = self._client or asyncio.create_task(_connect(), context=contextvars.Context())
+        # Several tasks may wait for the same connection, so one caller's cancellation must not cancel it.
         return engine_of(await asyncio.shield(self._client))
 
     def _load(self, request: Request) -> Call:
+        """Apply the worker's environment, import the step's modules, and return the unpickled call.
+
+        Raises:
+            WorkflowDefinitionError: an import or the unpickling has failed, or an import has tried to connect a client.
+        """
         self._adopt(request.environment)
         django = None if self._has_django else request.environment.django
-        is_new = django is not None or not self._imported.issuperset(request.modules)
+        has_new_imports = django is not None or not self._imported.issuperset(request.modules)
         self._has_connected, current.before_connect = False, self._refuse_to_connect
         try:
-            with self._logs.importing(request.environment) if is_new else nullcontext():
+            with self._logs.importing(request.environment) if has_new_imports else nullcontext():
                 if django is not None:
                     set_up_django(django)
                     self._has_django = True
                 call = load_call(request.payload, request.modules)
+            # The imported code may have swallowed `_ProgramStarted`.
             if self._has_connected:
                 raise _ProgramStarted
         except BaseException as error:  # noqa: BLE001 - an import may raise anything, SystemExit too
@@ -148,11 +193,16 @@ class _Executor:
         return call
 
     def _refuse_to_connect(self) -> NoReturn:
+        """Abort the current import, which is about to connect a client."""
         self._has_connected = True
         raise _ProgramStarted("the import connects to a database")
 
     def _adopt(self, environment: Environment) -> None:
-        """Apply what the worker has changed. What imports have changed here stays, as it does there."""
+        """Apply the worker's working directory, environment variables, path, arguments and log levels.
+
+        Variables and the path are updated only where the worker's have changed since the last request. So the changes
+        that imports have made in this process stay, as they do in the worker.
+        """
         if environment.directory is not None:
             os.chdir(environment.directory)
         if environment.variables != self._variables:
@@ -174,18 +224,19 @@ class _Executor:
         with Hooks(call.hooks) as hooks:
             value = on_loop() if definition.is_async else call.function(*call.args, **call.kwargs)
             if isinstance(value, Coroutine):
-                # One loop for all calls, as in the worker: a global client may be bound to it.
+                # All calls share one loop, as in the worker, because a global client may be bound to it.
                 self._loop = self._loop or asyncio.new_event_loop()
                 awaited = django_connections.released_async(contextvars.copy_context(), value)
                 self._limit.task = self._loop.create_task(awaited)
                 value = self._loop.run_until_complete(self._limit.task)
             hooks.result, value = value, definition.result.drain(value)
         losses: list[Loss] = []
-        data, _ = definition.result.dump(value, lambda _, found: losses.extend(found))
+        data, _ = definition.result.dump(value, lambda _, new_losses: losses.extend(new_losses))
         return data, losses
 
 
 async def _connect() -> Client:
+    """Open a client without a worker, for the runs that the current call starts."""
     assert current.connect is not None
     client: Client = current.connect(worker=False)
     await client._open_unlisted()
@@ -193,6 +244,7 @@ async def _connect() -> Client:
 
 
 def _define(call: Call, name: str) -> StepDefinition:
+    """Rebuild a step's definition from its call. The definition of a plain function without a codec is cached."""
     if call.codec is None and type(call.function) is FunctionType:
         return _define_function(call.function, name, call.is_task_kept)
     return define_step(call.function, StepOptions(name, codec=call.codec), call.is_task_kept)
@@ -204,7 +256,10 @@ def _define_function(function: Callable[..., Any], name: str, is_task_kept: bool
 
 
 def _as_failure(error: BaseException) -> BaseException:
-    """What would end the worker's own coroutine becomes the error that it is for a step in a thread."""
+    """Convert an exception that would end the worker's own coroutine, such as `SystemExit`, to a `RuntimeError`.
+
+    A step in a thread fails with the same errors. Any other exception is returned unchanged.
+    """
     match error:
         case SystemExit() | KeyboardInterrupt():
             failure = RuntimeError(f"the step raised {type(error).__name__}: {error}")

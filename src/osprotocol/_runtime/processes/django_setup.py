@@ -1,4 +1,8 @@
-"""Sets Django up in a step process as its worker has it, since a module with models cannot be imported before."""
+"""Sets up Django in a step process in the same way as in its worker.
+
+A module with Django models cannot be imported before ``django.setup()``. So the worker sends the result of
+`describe_django` with each call, and the step process passes it to `set_up_django` before its first import of a step.
+"""
 
 from __future__ import annotations
 
@@ -10,24 +14,30 @@ from osprotocol._runtime import django_connections
 
 
 class DjangoSetup(NamedTuple):
-    """The settings module of a worker, and the names of its databases, which a test runner changes."""
+    """A worker's Django configuration.
+
+    Attributes:
+        settings_module: the import name of the settings.
+        name_by_alias: the ``NAME`` of each database. A test runner changes these, so the settings module may have
+            others.
+    """
 
     settings_module: str
     name_by_alias: dict[str, Any]
 
 
 def describe_django() -> DjangoSetup | None:
-    """Return how Django is set up here; None if it is not, or without a settings module."""
+    """Return this process's Django configuration, or None if Django is not set up or has no settings module."""
     if not django_connections.is_set_up():
         return None
     from django.apps import apps
     from django.conf import settings
 
-    # `override_settings` hides the attribute.
+    # `override_settings` hides `SETTINGS_MODULE`, so fall back to the environment.
     module = getattr(settings, "SETTINGS_MODULE", None) or os.environ.get("DJANGO_SETTINGS_MODULE")
     if not apps.ready or not module:
         return None
-    return DjangoSetup(module, {alias: one.get("NAME", "") for alias, one in settings.DATABASES.items()})
+    return DjangoSetup(module, {alias: database.get("NAME", "") for alias, database in settings.DATABASES.items()})
 
 
 def set_up_django(setup: DjangoSetup) -> None:
@@ -41,5 +51,6 @@ def set_up_django(setup: DjangoSetup) -> None:
     url = os.environ.get("OSP_URL")
     django.setup()
     if url is not None:
-        os.environ["OSP_URL"] = url  # the worker's, which a test may have changed
+        # The setup may have overwritten the variable. Restore the worker's value, which a test may have changed.
+        os.environ["OSP_URL"] = url
     hooks.import_deferred()

@@ -1,6 +1,11 @@
-"""Brings exceptions and the fields of log lines from a step process to its worker, even those that pickle rejects.
+"""Transfers exceptions and log fields between a step process and its worker, even those that pickle rejects.
 
-No constructor of an exception is called. A part that cannot be pickled arrives as a `Placeholder`.
+Plain pickle rebuilds an exception by calling its constructor with its `args`, which fails for many classes, and it
+drops the causes. Here an exception is allocated and filled without its constructor, unless its class is compiled and
+has its own ``__reduce__``. A part that cannot be pickled arrives as a `Placeholder`.
+
+Unpickling can fail too, and the sender cannot know that in advance. So each value is sent in several forms (`Packed`),
+and the receiver uses the first that loads.
 """
 
 from __future__ import annotations
@@ -21,13 +26,14 @@ from osprotocol._values.tagged.data import subclass_named
 from osprotocol._values.tagged.exceptions import allocated, native_fields, refill, with_text
 
 _PLAIN = (str, bytes, int, float, bool, type(None))
+"""The types of log fields that are sent as they are, because pickling them cannot fail."""
 _LINKS = ("__cause__", "__context__", "__suppress_context__")
 _TEXT = "__osp_text__"
-"""The attribute in which an exception has its text if its class was made here, without its own `__str__`."""
+"""The attribute with the original text of an exception whose class was recreated here, without its own `__str__`."""
 
 
 class Placeholder:
-    """Stands for an object that could not leave its process, and prints as that did."""
+    """Stands in for an object that could not be transferred, and has the same `str` and `repr`."""
 
     def __init__(self, text: str, representation: str) -> None:
         self._text, self._representation = text, representation
@@ -40,28 +46,40 @@ class Placeholder:
 
 
 def _placeholder(obj: object) -> tuple[Any, ...]:
+    """Return the pickle reduction that replaces an object with a `Placeholder`."""
     return Placeholder, (printed(str, obj), printed(repr, obj))
 
 
 class _Pickler(pickle.Pickler):
-    """With `is_plain`, only exceptions and built-in data are kept, which the worker can certainly unpickle."""
+    """A pickler that keeps exceptions intact, and replaces what it cannot pickle with placeholders.
+
+    With `is_plain`, it keeps only exceptions and built-in data, so that unpickling needs none of the user's other
+    classes.
+    """
 
     def __init__(self, file: io.BytesIO, is_plain: bool) -> None:
         super().__init__(file, pickle.HIGHEST_PROTOCOL)
         self._is_plain = is_plain
 
     def reducer_override(self, obj: Any) -> Any:
-        if any(obj is own for own in (Placeholder, _exception_class, _new_exception, _fill_exception)):
+        # These rebuild the other objects, so they must be pickled in the standard way.
+        if any(obj is rebuilder for rebuilder in (Placeholder, _exception_class, _new_exception, _fill_exception)):
             return NotImplemented
         if isinstance(obj, BaseException):
             return self._reduce_exception(obj)
         if isinstance(obj, type) and issubclass(obj, BaseException):
             bases = tuple(base for base in obj.__bases__ if issubclass(base, BaseException))
             code = vars(obj).get("code")
-            facts = obj.__module__, obj.__qualname__, bases, code if isinstance(code, str) else None
-            return NotImplemented if obj.__module__ == "builtins" and is_member(obj) else (_exception_class, facts)
+            class_description = obj.__module__, obj.__qualname__, bases, code if isinstance(code, str) else None
+            return (
+                NotImplemented
+                if obj.__module__ == "builtins" and is_member(obj)
+                else (_exception_class, class_description)
+            )
         if self._is_plain or isinstance(getattr(type(obj), "__del__", None), FunctionType):
-            return _placeholder(obj)  # a copy would release what the original holds, such as a temporary file
+            # An object with a finalizer is never copied, because the copy would release what the original holds, such
+            # as a temporary file.
+            return _placeholder(obj)
         if isinstance(obj, type | FunctionType):
             return NotImplemented if _can_pickle(obj) else _placeholder(obj)
         try:
@@ -72,12 +90,23 @@ class _Pickler(pickle.Pickler):
         return _placeholder(obj) if "<locals>" in type(obj).__qualname__ else reduced
 
     def _reduce_exception(self, error: BaseException) -> Any:
+        """Return the pickle reduction of an exception, which creates the object and then calls `_fill_exception`.
+
+        The attributes and causes are restored in that second stage, so they may refer back to the exception.
+        """
         cls, links = type(error), {name: getattr(error, name) for name in _LINKS}
         state = error.args, dict(vars(error)), native_fields(error), links, printed(str, error)
         if not self._is_plain and _reduces_itself(error):
             return *error.__reduce__()[:2], state, None, None, _fill_exception
         args = (error.message, list(error.exceptions)) if isinstance(error, BaseExceptionGroup) else error.args
-        return _new_exception, (cls, tuple(one for one in args if one is not error)), state, None, None, _fill_exception
+        return (
+            _new_exception,
+            (cls, tuple(argument for argument in args if argument is not error)),
+            state,
+            None,
+            None,
+            _fill_exception,
+        )
 
 
 def _can_pickle(obj: object) -> bool:
@@ -100,27 +129,33 @@ def _exception_class(module: str, name: str, bases: tuple[type, ...], code: str 
     if module not in sys.modules:
         with suppress(ImportError):
             importlib.import_module(module)
-    found = next(iter(layers_at(module, name)), None) or subclass_named(f"{module}.{name}", *bases)
-    if isinstance(found, type) and issubclass(found, BaseException):
-        return found
+    existing = next(iter(layers_at(module, name)), None) or subclass_named(f"{module}.{name}", *bases)
+    if isinstance(existing, type) and issubclass(existing, BaseException):
+        return existing
     members = {"__module__": module, "__qualname__": name, "__str__": _original_text}
     return type(name.rpartition(".")[2], bases, members | ({} if code is None else {"code": code}))
 
 
 def _original_text(error: BaseException) -> str:
+    """Return the text that an exception had in the other process. This is the `__str__` of recreated classes."""
     return str(vars(error)[_TEXT]) if _TEXT in vars(error) else BaseException.__str__(error)
 
 
 def _new_exception(cls: type[BaseException], args: tuple[Any, ...]) -> Any:
     error = allocated(cls, list(args))
     if error is None:  # a compiled class that only its library can create
-        bases = (one for one in cls.__mro__ if one.__module__ == "builtins" and not issubclass(one, BaseExceptionGroup))
-        base = next(bases)
+        builtin_bases = (
+            ancestor
+            for ancestor in cls.__mro__
+            if ancestor.__module__ == "builtins" and not issubclass(ancestor, BaseExceptionGroup)
+        )
+        base = next(builtin_bases)
         error = allocated(type(cls.__name__, (base,), {"__module__": cls.__module__}), list(args))
     return error
 
 
 def _fill_exception(error: BaseException, state: tuple[Any, ...]) -> None:
+    """Restore the state that `_reduce_exception` has saved, and make the exception print its original text."""
     args, attributes, fields, links, text = state
     refill(error, args, attributes, fields)
     for name, value in links.items():
@@ -133,27 +168,31 @@ def _fill_exception(error: BaseException, state: tuple[Any, ...]) -> None:
 
 
 class _Unpickler(pickle.Unpickler):
+    """An unpickler that maps the step process's name for the main script back to ``__main__``."""
+
     def find_class(self, module: str, name: str) -> Any:
         return super().find_class(MAIN if module == MAIN_ALIAS else module, name)
 
 
 class Packed(NamedTuple):
-    """A value in several forms, the most complete one first."""
+    """Several pickles of one value, from the most complete to the most certain to load."""
 
     forms: tuple[bytes, ...]
 
 
-def _forms(value: object, *otherwise: object) -> Packed:
+def _forms(value: object, *fallbacks: object) -> Packed:
+    """Pickle a value in full, then with only plain data, and then each fallback. Forms that fail are left out."""
     forms = []
-    for one, is_plain in ((value, False), (value, True), *((other, True) for other in otherwise)):
+    for candidate, is_plain in ((value, False), (value, True), *((fallback, True) for fallback in fallbacks)):
         file = io.BytesIO()
         with suppress(Exception):  # pickling calls the user's code, and the last form cannot fail
-            _Pickler(file, is_plain).dump(one)
+            _Pickler(file, is_plain).dump(candidate)
             forms.append(file.getvalue())
     return Packed(tuple(forms))
 
 
 def _unpack(packed: Packed) -> Any:
+    """Return the value of the first form that can be unpickled."""
     for form in packed.forms[:-1]:
         with suppress(Exception):  # unpickling calls the user's code
             return _Unpickler(io.BytesIO(form)).load()
@@ -161,26 +200,29 @@ def _unpack(packed: Packed) -> Any:
 
 
 def pack_fields(fields: dict[str, Any]) -> dict[str, Any]:
-    """The fields of a log line, for `unpack_fields`."""
-    return {name: one if type(one) in _PLAIN else _forms(one, object()) for name, one in fields.items()}
+    """Return the fields of a log line in a form that can always be pickled, for `unpack_fields`."""
+    return {name: field if type(field) in _PLAIN else _forms(field, object()) for name, field in fields.items()}
 
 
 def unpack_fields(fields: dict[str, Any]) -> dict[str, Any]:
-    """What `pack_fields` was given, as far as it can be restored."""
-    return {name: _unpack(one) if isinstance(one, Packed) else one for name, one in fields.items()}
+    """Restore the fields that `pack_fields` has packed, with placeholders for what could not be transferred."""
+    return {name: _unpack(field) if isinstance(field, Packed) else field for name, field in fields.items()}
 
 
 class PackedError(NamedTuple):
-    """An exception with its traceback."""
+    """A packed exception, with the formatted traceback of the user's frames if it has any."""
 
     error: Packed
     traceback: str | None
 
 
 def pack_error(error: BaseException) -> PackedError:
-    """An exception, for `unpack_error`."""
-    bare = RuntimeError(summary_of(error))
-    return PackedError(_forms(error, _new_exception(type(error), (text_of(error),)), bare), traceback_of(error))
+    """Pack an exception for `unpack_error`.
+
+    The fallbacks are an exception of the same class with only the text, and then a `RuntimeError` with a summary.
+    """
+    last_resort = RuntimeError(summary_of(error))
+    return PackedError(_forms(error, _new_exception(type(error), (text_of(error),)), last_resort), traceback_of(error))
 
 
 def unpack_error(packed: PackedError) -> BaseException:

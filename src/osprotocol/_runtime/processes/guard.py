@@ -1,6 +1,8 @@
-"""The start of a step process. First it starts a guard, which kills its process group when the worker is gone.
+"""The entry point of a step process, which starts a guard before it executes any step.
 
-The guard is a process of its own, because a thread cannot act while C code holds the interpreter lock.
+A step process must not outlive its worker, even if the worker is killed. The *guard* is a small process in the same
+process group. It blocks on the *lifeline*, a socket whose other end only the worker holds, and kills the whole group
+when that closes. A thread could not do this, because it cannot act while C code holds the GIL.
 """
 
 from __future__ import annotations
@@ -14,14 +16,15 @@ from osprotocol._runtime.processes.sigterm import report_sigterm
 
 
 def main(requests: int, events: int, lifeline: int, sigterms: int) -> None:
-    """Execute steps until the worker closes `requests`.
+    """Start the guard, and execute steps until the worker closes `requests`. All arguments are file descriptors.
 
     Args:
-        requests: the socket for calls.
-        events: the socket for what they report.
-        lifeline: a socket to which the worker never writes. It gets the traceback of a fatal signal.
-        sigterms: the socket that gets the traceback of each SIGTERM.
+        requests: the socket on which calls arrive.
+        events: the socket for the outcomes, logs and progress of calls.
+        lifeline: a socket to which the worker never writes. This process writes the traceback of a fatal signal to it.
+        sigterms: the socket to which this process writes its stack on each SIGTERM.
     """
+    # Programs that a step starts must not inherit the sockets.
     for descriptor in (requests, events, lifeline, sigterms):
         os.set_inheritable(descriptor, False)
     _start_guard(lifeline, unused=(0, 1, 2, requests, events, sigterms))
@@ -34,22 +37,28 @@ def main(requests: int, events: int, lifeline: int, sigterms: int) -> None:
 
 
 def _start_guard(lifeline: int, unused: tuple[int, ...]) -> None:
-    """Fork twice, so that a step that waits for all of its children does not wait for the guard."""
-    if middle := os.fork():
-        if os.waitpid(middle, 0)[1]:
+    """Start the guard process, which closes the descriptors in `unused`.
+
+    It is forked twice, so that a step that waits for all of its children does not wait for the guard.
+    """
+    if intermediate_pid := os.fork():
+        if os.waitpid(intermediate_pid, 0)[1]:
             raise OSError("cannot start the guard of a step process")
         return
-    code = 1
+    exit_code = 1
     try:
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-            signal.signal(number, signal.SIG_IGN)
+        # The guard must survive signals that are sent to the whole group.
+        for signal_number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            signal.signal(signal_number, signal.SIG_IGN)
         for descriptor in unused:
             with suppress(OSError):
                 os.close(descriptor)
         if not os.fork():
             with suppress(OSError):
+                # The worker never writes, so this returns only when its end of the socket is closed.
                 os.read(lifeline, 1)
             os.killpg(0, signal.SIGKILL)
-        code = 0
+        exit_code = 0
     finally:
-        os._exit(code)
+        # Neither fork may return to the caller, or run the exit handlers of the step process.
+        os._exit(exit_code)

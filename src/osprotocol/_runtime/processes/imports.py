@@ -1,4 +1,10 @@
-"""Finds a function by its name in the worker, and imports the same function in a step process."""
+"""Finds the name of a function in the worker, and imports the function's module in a step process.
+
+A step process is a new interpreter, so it must import the user's code itself. The worker calls `locate` and `source_of`
+while it pickles a call, and the process calls `load_module` while it unpickles the call. The main script is imported
+under another name, as in `multiprocessing`, so that the code under its ``if __name__ == "__main__"`` guard does not run
+again.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +31,13 @@ GUARD_ADVICE = "put the code that starts the program below 'if __name__ == \"__m
 
 
 class Location(NamedTuple):
-    """A function, by the name of what wraps it and the number of decorators in between."""
+    """Where a function can be found, even below decorators.
+
+    Attributes:
+        module: the name of the module.
+        name: the qualified name under which the module has the function's outermost wrapper.
+        depth: the number of wrappers to remove from that, as an index into the result of `layers_at`.
+    """
 
     module: str
     name: str
@@ -33,24 +45,27 @@ class Location(NamedTuple):
 
 
 def locate(function: Any) -> Location | None:
-    """Where another process finds a function; None if its module does not have it."""
+    """Return where another process can find a function, or None if it cannot be reached from its module."""
     module = str(getattr(function, "__module__", None))
     for name in _candidates(module, str(getattr(function, "__qualname__", ""))):
         for depth, layer in enumerate(layers_at(module, name)):
-            # A step in a class stands for its function.
+            # A step that is defined in a class is a wrapper that compares equal to its function, so identity is not
+            # enough.
             if layer is function or (isinstance(layer, FunctionType) and layer == function):
                 return Location(module, name, depth)
     return None
 
 
 def _candidates(module: str, qualified_name: str) -> Iterator[str]:
+    """Yield the names under which a module may have a function: its own name, then those of all top-level functions."""
     yield qualified_name
     members = list(getattr(sys.modules.get(module), "__dict__", {}).items())
-    yield from (name for name, member in members if type(member) is FunctionType)  # fast = step(...)(cached(slow))
+    # A wrapper may have another name, as in `fast = step(...)(cached(slow))`.
+    yield from (name for name, member in members if type(member) is FunctionType)
 
 
 def source_of(name: str) -> Module | None:
-    """The file of a loaded module; None if it has none."""
+    """Return where a loaded module came from, or None if it has no file."""
     module = sys.modules.get(name)
     file = getattr(module, "__file__", None)
     return None if file is None else Module(getattr(getattr(module, "__spec__", None), "name", None), file)
@@ -58,17 +73,25 @@ def source_of(name: str) -> Module | None:
 
 @cache
 def lacks_main_guard(script: str) -> bool:
-    """Whether importing a script would certainly run its program: its code never mentions ``"__main__"``."""
+    """Return whether a script never mentions ``"__main__"``, so that importing it would certainly run its program.
+
+    A script may mention the string and still lack a guard. The step process then aborts the import if it connects a
+    client.
+    """
     try:
         code = compile(Path(script).read_bytes(), script, "exec", dont_inherit=True)
     except (OSError, SyntaxError, ValueError):
-        return False  # the import says what is wrong
+        return False  # the import will report the problem
     return not has_string(code, MAIN)
 
 
 def load_module(name: str, source: Module | None) -> None:
-    """Import a module as the worker has it, also if the worker loaded it from a file that is not on the path."""
+    """Import a module from the same file as the worker did, even if that file is not on the path.
+
+    `source` is None for a module without a file, or one that the worker has not listed. A loaded module is left alone.
+    """
     if name == MAIN:
+        # A step process starts with `python -c`, so its `__main__` has no file until the script is loaded.
         if source is not None and getattr(sys.modules[MAIN], "__file__", None) is None:
             _load_main(source)
     elif name not in sys.modules:
@@ -91,12 +114,14 @@ def _is_importable(name: str, file: str) -> bool:
 
 class _ScriptLoader(SourceFileLoader):
     def set_data(self, path: str, data: Any, *, _mode: int = 0) -> None:
-        """Python caches no bytecode of a script."""
+        """Write no cached bytecode, as Python writes none for a script."""
 
 
 def _load_main(source: Module) -> None:
+    """Execute the worker's main script under the name `MAIN_ALIAS`, and make it this process's ``__main__``."""
     module = ModuleType(MAIN_ALIAS)
     module.__file__ = source.file
+    # The worker was started with `python -m`, so the script may use relative imports.
     if source.import_name not in (None, MAIN):
         module.__spec__ = importlib.util.find_spec(str(source.import_name))
         module.__package__ = str(source.import_name).rpartition(".")[0]
@@ -107,7 +132,10 @@ def _load_main(source: Module) -> None:
 
 
 def _rename_classes(owner: object) -> None:
-    """Tracebacks and stored values name the module of a class, which must be the one that the worker knows."""
+    """Change the module of the main script's classes, including nested ones, from `MAIN_ALIAS` to ``__main__``.
+
+    Tracebacks and stored values name the module of a class, and that name must be the one that the worker knows.
+    """
     for member in list(vars(owner).values()):
         if issubclass(type(member), type) and member.__module__ == MAIN_ALIAS:
             member.__module__ = MAIN

@@ -1,4 +1,9 @@
-"""What a worker and its step process tell each other, over sockets that only these two have."""
+"""The messages between a worker and its step process, and how they are framed.
+
+The worker sends a `Request` for each try of a step with ``process=True``, or an exception to stop the current one. The
+process sends back `Event` tuples. Each message is a pickle, preceded by its length in eight bytes. Unpickling is safe
+because only these two processes have the sockets.
+"""
 
 from __future__ import annotations
 
@@ -15,18 +20,28 @@ _LENGTH = struct.Struct("!Q")
 _READ_BYTES = 262_144
 
 Event: TypeAlias = tuple[Any, ...]
-"""From a step process: what happened, the number of the call or None, and the details. The kinds:
+"""A message from a step process: ``(kind, request number or None, *details)``. The kinds and their details are:
 
-``began``, ``returned`` and ``raised`` for the function, ``record`` for `logging`, and ``log``, ``progress``, ``spend``,
-``checkpoint``, ``part``, ``wait`` and ``callback_url`` for `current_step()`. Only the last one gets an answer.
+- ``began``: none. The function is about to be called.
+- ``returned``: the serialized result and its losses, or none for a request with `only_loads`.
+- ``raised``: a `PackedError`.
+- ``record``: the packed fields of a `logging` record, and the packed dict that was logged or None.
+- ``log``: the packed message and the packed fields of `current_step().log`.
+- ``progress``: the current count, the total and the message.
+- ``spend``: the cost, from `parts_of`, and the number of tokens.
+- ``checkpoint``, ``part``: the JSON of a checkpoint or of streamed output.
+- ``wait``: the id of a run, and whether the step is waiting for it.
+- ``callback_url``: the packed name. Only this kind gets an answer, which is ``(url, packed error)``.
 """
 
 
 class Module(NamedTuple):
-    """Where the worker has a module from.
+    """Where the worker has loaded a module from.
 
     Attributes:
-        import_name: differs from its name in `sys.modules` for ``python -m``; None for a script.
+        import_name: the name in the module's spec; None for a script. With ``python -m``, it differs from the module's
+            name in `sys.modules`.
+        file: the path of the module's file.
     """
 
     import_name: str | None
@@ -34,14 +49,18 @@ class Module(NamedTuple):
 
 
 class Environment(NamedTuple):
-    """What a step process takes over from its worker before each call.
+    """The state that a step process copies from its worker before each call.
 
     Attributes:
         directory: the working directory; None if it was deleted.
-        log_levels: of the loggers that have one.
-        log_disabled: the level of `logging.disable`.
-        own_logging: the lowest level that runs store, and the packages of the application.
-        logs_warnings: as after `logging.captureWarnings`.
+        variables: `os.environ`.
+        path: `sys.path`.
+        argv: `sys.argv`.
+        log_levels: the level of each logger that has one, by name. The root logger's name is empty.
+        log_disabled: the level that was passed to `logging.disable`.
+        own_logging: the lowest level that the logs of runs store, and the names of the application's packages.
+        logs_warnings: whether `logging.captureWarnings` is on.
+        django: the worker's Django configuration; None without Django.
     """
 
     directory: str | None
@@ -56,18 +75,28 @@ class Environment(NamedTuple):
 
 
 class Request(NamedTuple):
-    """One try of a step. It holds nothing of the user's but `payload`, so reading it cannot fail.
+    """A request to execute one try of a step.
+
+    The user's objects are only in `payload`, which is unpickled separately, so reading a request cannot fail.
 
     Attributes:
+        number: counts the calls of this process from 1. Events use it to refer to their call.
+        name: the name of the step.
+        attempt: the number of the try, from 1.
+        idempotency_key: the step's idempotency key.
         payload: the function, its codec, its arguments and the hooks, from `dump_call`.
-        modules: those that the payload names.
-        starters: those of the step's run.
-        span: the context of the step's span and the attributes for its children, if the worker traces.
+        modules: the modules that the payload refers to, by name.
+        environment: the worker's current state.
+        starters: the people who count as having started the step's run.
+        span: the context of the step's span and the attributes for its children; None if the worker does not trace.
+        run_id: the id of the step's run.
+        labels: the labels of the step's run, as JSON.
         target: the worker's database.
+        only_loads: whether to only import what the payload refers to, without calling the function.
         checkpoint: the JSON of the step's checkpoint, if it has one.
-        checkpoint_conflict: why the options of the step rule one out, if they do.
-        exits_after_saves: see `RunningStep`.
-        only_loads: the process imports what the payload names, and does not call the function.
+        checkpoint_conflict: why the step's options rule out a checkpoint, if they do.
+        exits_after_saves: the number of checkpoints after which the process exits, so that `testing.verify` can
+            simulate a crash.
     """
 
     number: int
@@ -89,24 +118,25 @@ class Request(NamedTuple):
 
 
 def frame(message: object) -> bytes:
-    """A message as it is sent."""
+    """Return a message as it is sent: its length, followed by its pickle."""
     data = pickle.dumps(message, pickle.HIGHEST_PROTOCOL)
     return _LENGTH.pack(len(data)) + data
 
 
 def write(descriptor: int, data: bytes) -> None:
-    """Send all of a frame."""
+    """Write all of `data` to a blocking socket."""
     rest = memoryview(data)
     while rest:
         rest = rest[os.write(descriptor, rest) :]
 
 
 class Reader:
-    """Reads messages from a blocking socket.
+    """Reads framed messages from a blocking socket.
 
     Args:
-        descriptor: of the socket.
-        wait: is called before each read, and returns False if nothing more will come.
+        descriptor: the socket's file descriptor.
+        wait: is called before each read from the socket. It returns False if no more data will come, which counts as
+            the end of the stream.
     """
 
     def __init__(self, descriptor: int, wait: Callable[[], bool] = lambda: True) -> None:
@@ -115,15 +145,16 @@ class Reader:
         self._buffer = bytearray()
 
     def read(self) -> Any:
-        """The next message.
+        """Return the next message.
 
         Raises:
-            EOFError: the other process has ended, or closed the socket.
+            EOFError: the other process has ended or closed the socket, or `wait` has returned False.
         """
         [length] = _LENGTH.unpack(self._take(_LENGTH.size))
         return pickle.loads(self._take(length))  # noqa: S301 - from our own process
 
     def _take(self, size: int) -> bytearray:
+        """Return exactly the next `size` bytes. Anything that was read beyond them stays in the buffer."""
         while len(self._buffer) < size:
             try:
                 data = os.read(self._descriptor, _READ_BYTES) if self._wait() else b""

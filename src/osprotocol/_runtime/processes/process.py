@@ -1,4 +1,12 @@
-"""`StepProcess`: the worker's handle of a step process, with a thread that reads its events and notices its end."""
+"""`StepProcess`, the worker's handle of a process that executes steps with ``process=True``.
+
+The handle spawns the process, sends it messages, and kills it together with everything that it has started. A
+supervisor thread reads the process's events and notices its end. `_runtime/core/pools/session.py` decides what to send.
+
+Four socket pairs connect the two processes. *Requests* carries calls to the process, and *events* carries its reports
+back. The *lifeline* closes when the worker dies, and a guard process then kills the step process (`guard.py`). On
+*sigterms*, the process reports each SIGTERM instead of exiting (`sigterm.py`).
+"""
 
 from __future__ import annotations
 
@@ -26,28 +34,35 @@ _BOOT = (
     "import sys; sys.path[:] = sys.argv[5:]; "
     "from osprotocol._runtime.processes.guard import main; main(*map(int, sys.argv[1:5]))"
 )
+"""The program of a step process. Its arguments are the four socket descriptors, followed by the import path."""
 _CHECK_MS = 500
+"""How often the supervisor checks whether a silent process has exited."""
 _POLL_S = 0.001
+"""How often the supervisor checks whether a killed process group is gone."""
 _FAULT_BYTES = 65_536
+"""The maximum size of a stack dump that is kept."""
 _log = logging.getLogger("osprotocol")
 _sockets: WeakSet[socket.socket] = WeakSet()
 
 
 def _close_in_fork() -> None:
-    """A forked copy of the worker that held a lifeline would keep the step process alive after the worker's end."""
-    for one in list(_sockets):
-        one.close()
+    """Close the sockets of all step processes in a fork of the worker.
+
+    A fork that held a lifeline would keep the step process alive after the worker's end.
+    """
+    for inherited in list(_sockets):
+        inherited.close()
 
 
 at_fork(after_in_child=_close_in_fork)
 
 
 class Exit(NamedTuple):
-    """How a process ended.
+    """How a step process ended.
 
     Attributes:
-        code: its exit code, or minus the number of the signal that ended it.
-        fault: the Python stack at a fatal signal; else empty.
+        code: the exit code, or the negated number of the signal that ended the process.
+        fault: the Python stack at a fatal signal, or an empty string.
     """
 
     code: int
@@ -55,17 +70,17 @@ class Exit(NamedTuple):
 
 
 class StepProcess:
-    """A spawned interpreter in a session of its own, so that the terminal's Ctrl-C does not reach it.
+    """A spawned interpreter in its own session and process group, so that the terminal's Ctrl-C does not reach it.
 
     Args:
-        on_event: called on the process's thread. What it returns, unless None, is sent back.
-        on_sigterm: called on that thread when the process has got a SIGTERM, which does not end it.
+        on_event: called on the supervisor thread with each event. A result other than None is sent back as the answer.
+        on_sigterm: called on that thread when the process reports its first SIGTERM, which does not end the process.
 
     Attributes:
-        ended: done when the process and its whole group are dead, and all of its events were handled.
+        ended: completes once the process and its whole group are dead, and all of its events have been handled.
 
     Raises:
-        OSError: it cannot be started.
+        OSError: the process cannot be started.
     """
 
     def __init__(self, on_event: Callable[[Event], object], on_sigterm: Callable[[], None]) -> None:
@@ -76,41 +91,47 @@ class StepProcess:
         self._is_terminated = False
         self.ended: Future[Exit] = Future()
         self.ended.set_running_or_notify_cancel()  # nobody who waits for it can cancel it
-        with ExitStack() as ours, ExitStack() as theirs:
+        # The child's ends of the sockets are always closed after the spawn. The worker's ends are closed only if it
+        # fails.
+        with ExitStack() as worker_cleanup, ExitStack() as spawn_cleanup:
             pairs = []
             for _ in range(4):
-                own, other = socket.socketpair()
-                pairs.append((ours.enter_context(own), theirs.enter_context(other).fileno()))
-                _sockets.update((own, other))
-                own.setblocking(True)  # whatever `socket.setdefaulttimeout` says
-                other.setblocking(True)
-            (self._requests, self._events, self._lifeline, self._sigterms), passed = zip(*pairs, strict=True)
+                worker_end, child_end = socket.socketpair()
+                pairs.append(
+                    (worker_cleanup.enter_context(worker_end), spawn_cleanup.enter_context(child_end).fileno())
+                )
+                _sockets.update((worker_end, child_end))
+                worker_end.setblocking(True)  # whatever `socket.setdefaulttimeout` says
+                child_end.setblocking(True)
+            (self._requests, self._events, self._lifeline, self._sigterms), child_descriptors = zip(*pairs, strict=True)
+            # The event loop writes to this socket.
             self._requests.setblocking(False)
             flags = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]
-            # The process inherits the mask, and so outlasts a SIGTERM that comes before it has a handler.
+            # The process inherits the signal mask, so it survives a SIGTERM that arrives before it has a handler.
             mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
-            theirs.callback(signal.pthread_sigmask, signal.SIG_SETMASK, mask)
+            spawn_cleanup.callback(signal.pthread_sigmask, signal.SIG_SETMASK, mask)
             self._popen = subprocess.Popen(
-                [get_executable(), *flags, "-c", _BOOT, *map(str, passed), *_boot_path()],
+                [get_executable(), *flags, "-c", _BOOT, *map(str, child_descriptors), *_boot_path()],
                 stdin=subprocess.DEVNULL,
-                pass_fds=passed,
+                pass_fds=child_descriptors,
                 start_new_session=True,
             )
             threading.Thread(target=self._supervise, name="osprotocol-process", daemon=True).start()
-            ours.pop_all()
+            worker_cleanup.pop_all()
 
     async def send(self, data: bytes) -> None:
-        """Send a frame. If the process is dead, `ended` says so."""
+        """Send a framed message. If the process is dead, this raises nothing, and `ended` reports the death."""
         with suppress(ConnectionError):
             await asyncio.get_running_loop().sock_sendall(self._requests, data)
 
     def close(self) -> None:
-        """Send no more calls, so that an idle process exits in the usual way."""
+        """Close the request socket, so that an idle process exits normally."""
         self._requests.close()
 
     def interrupt(self, error: BaseException) -> None:
-        """Have `SoftLimit` raise an exception in the function that the process executes."""
+        """Raise an exception in the function that the process is executing."""
         with suppress(OSError):  # it has just ended
+            # The exception must be sent first, because the signal handler in `soft_limit.py` reads it without waiting.
             self._requests.send(frame(error))
             self._popen.send_signal(signal.SIGUSR1)
 
@@ -120,7 +141,10 @@ class StepProcess:
         return self._popen.pid
 
     def unless_ended_after(self, seconds: float, action: Callable[[], None]) -> None:
-        """Call a function in a thread if the process still lives then, even while the event loop is blocked."""
+        """Call `action` after `seconds`, unless the process has ended by then.
+
+        The timer is a thread, so it fires even while the event loop is blocked.
+        """
         timer = threading.Timer(seconds, action)
         timer.daemon = True
         timer.start()
@@ -132,12 +156,12 @@ class StepProcess:
         self.kill()
 
     def kill(self) -> None:
-        """Kill the process and its group, without waiting. From any thread."""
+        """Kill the process and its group, without waiting. Any thread may call this."""
         if not self.ended.done():
             self._kill_group()
 
     def _kill_group(self) -> bool:
-        """Returns whether the group had members."""
+        """Send SIGKILL to the process group, and return whether the group had any members."""
         try:
             os.killpg(self._popen.pid, signal.SIGKILL)
         except (ProcessLookupError, PermissionError):  # macOS raises the second for zombies
@@ -152,12 +176,14 @@ class StepProcess:
         def has_event(timeout_ms: int) -> bool:
             ready = dict(readable.poll(timeout_ms))
             if self._sigterms.fileno() in ready and not self._read_sigterm():
+                # A closed socket stays readable, so polling it further would spin.
                 readable.unregister(self._sigterms)
             return self._events.fileno() in ready
 
         def wait() -> bool:
             while not has_event(_CHECK_MS):
-                if self._popen.poll() is not None:  # what C code has forked may keep the socket open
+                # The socket alone does not show the exit, because a child that C code has forked may keep it open.
+                if self._popen.poll() is not None:
                     return has_event(0)
             return True
 
@@ -173,15 +199,16 @@ class StepProcess:
     def _read_sigterm(self) -> bool:
         """Read a part of the stack with which the process reports a SIGTERM. Return False if the socket is closed."""
         try:
-            part = self._sigterms.recv(_FAULT_BYTES)
+            chunk = self._sigterms.recv(_FAULT_BYTES)
         except ConnectionError:
             return False
-        if part and not self._stack_at_sigterm:
+        if chunk and not self._stack_at_sigterm:
             self._on_sigterm()
-        self._stack_at_sigterm = (self._stack_at_sigterm + part)[:_FAULT_BYTES]
-        return bool(part)
+        self._stack_at_sigterm = (self._stack_at_sigterm + chunk)[:_FAULT_BYTES]
+        return bool(chunk)
 
     def _handle(self, event: Event) -> None:
+        """Pass an event to `on_event`, and send back its answer if it has one."""
         try:
             answer = self._on_event(event)
         except Exception:  # noqa: BLE001 - a logging filter of the user's may raise anything
@@ -197,7 +224,8 @@ class StepProcess:
         code = self._popen.wait()
         while self._kill_group() and _has_live_members(group):
             stand_still(_POLL_S)
-        with suppress(ChildProcessError):  # as process 1 of a container, we inherit the orphans
+        # If the worker is process 1 of a container, it inherits the group's orphans and must reap them.
+        with suppress(ChildProcessError):
             while True:
                 os.waitpid(-group, 0)
         fault = b""
@@ -212,19 +240,24 @@ class StepProcess:
 
 
 def _boot_path() -> list[str]:
-    """Our own path, with the standard library first: ``osp`` adds the folder of a user's ``queue.py`` only later."""
-    library = os.path.dirname(os.__file__)
-    return [library, os.path.join(library, "lib-dynload"), *map(str, sys.path)]
+    """Return the import path with which a step process starts: the standard library, and then the worker's path.
+
+    The worker's path may begin with a folder whose ``queue.py`` shadows the standard module. That does not affect the
+    worker, because ``osp`` adds the folder only after its own imports.
+    """
+    stdlib_directory = os.path.dirname(os.__file__)
+    return [stdlib_directory, os.path.join(stdlib_directory, "lib-dynload"), *map(str, sys.path)]
 
 
 def _has_live_members(group: int) -> bool:
-    """Whether a process group has more than zombies, which a container's process 1 may never reap."""
+    """Return whether a process group has members other than zombies, which a container's process 1 may never reap."""
     if not os.path.isdir("/proc"):
         return True  # macOS, which reaps orphans at once
     for pid in filter(str.isdigit, os.listdir("/proc")):
         with suppress(OSError, ValueError):  # it has just ended
             if os.getpgid(int(pid)) == group:
-                state, _, its_group, *_ = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
-                if state not in (b"Z", b"X") and int(its_group) == group:  # /proc may be another namespace's
+                # The command name in parentheses may contain anything, so the fields are counted from its end.
+                state, _, member_group, *_ = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+                if state not in (b"Z", b"X") and int(member_group) == group:  # /proc may be another namespace's
                     return True
     return False

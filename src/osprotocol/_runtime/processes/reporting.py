@@ -1,4 +1,9 @@
-"""In a step process: `current_step()` and `logging`, which pass everything on to the worker."""
+"""Implements `current_step()` and `logging` in a step process, by forwarding everything to the worker.
+
+A step process has no access to its run, so its progress, checkpoints, costs and log lines become events
+(`messages.py`). `Events` sends them, `ProcessStep` is the object that `current_step()` returns, and `Forwarder` is the
+root log handler. `_runtime/core/pools/session.py` receives the events in the worker.
+"""
 
 from __future__ import annotations
 
@@ -37,15 +42,18 @@ if TYPE_CHECKING:
     from decimal import Decimal
 
 _PROGRESS_EVERY_S = 0.05
+"""The minimum interval between two progress events of a step."""
 
 
 class Events:
     """Sends events to the worker, from any thread.
 
     Attributes:
-        is_forked: this is a child of the step process. As the child of a step in a thread, it cannot reach the worker.
-        user: the thread that is sending.
-        deferred_signal: is raised again when that thread is done.
+        is_forked: whether this process is a child that a step has forked. Such a child cannot reach the worker, as is
+            also true if a step in a thread forks.
+        user: the id of the thread that is using the socket; None if no thread is.
+        deferred_signal: a signal to raise again once that thread is done, or 0. `SoftLimit` sets it, so that its
+            exception does not cut a message in two.
     """
 
     def __init__(self, descriptor: int) -> None:
@@ -58,6 +66,7 @@ class Events:
         os.register_at_fork(after_in_child=self._disconnect)
 
     def _disconnect(self) -> None:
+        """Close the socket in a forked child, whose messages would interleave with those of its parent."""
         if not self.is_forked:
             self.is_forked = True
             os.close(self._descriptor)
@@ -65,14 +74,14 @@ class Events:
     @contextmanager
     def _in_use(self) -> Iterator[None]:
         with self._lock:
-            before, self.user = self.user, threading.get_ident()
+            previous_thread, self.user = self.user, threading.get_ident()
             try:
                 yield
             finally:
-                self.user = before
-                if number := self.deferred_signal:
+                self.user = previous_thread
+                if signal_number := self.deferred_signal:
                     self.deferred_signal = 0
-                    signal.raise_signal(number)
+                    signal.raise_signal(signal_number)
 
     def send(self, kind: str, number: int | None, *details: Any) -> None:
         """Send an `Event`."""
@@ -82,7 +91,11 @@ class Events:
                 write(self._descriptor, data)
 
     def ask(self, kind: str, number: int, *details: Any) -> Any:
-        """Send an `Event`, and return or raise what the worker answers."""
+        """Send an `Event`, wait for the worker's answer, and return it. If the answer is an error, raise it.
+
+        Raises:
+            ForkedProcessError: this process is a child that a step has forked.
+        """
         if self.is_forked:
             raise ForkedProcessError()
         with self._in_use():
@@ -102,7 +115,15 @@ class _Progress(NamedTuple):
 
 
 class ProcessStep(CurrentStep):
-    """What `current_step()` returns in a step process. It checks its arguments here, so that errors reach the step."""
+    """What `current_step()` returns in a step process. `CurrentStep` documents the methods.
+
+    Arguments are validated here and not in the worker, so that errors are raised in the step's code.
+
+    Attributes:
+        call: the step's function, positional arguments and keyword arguments. It is set once they are unpickled.
+        number: the number of the request, which identifies the call in events.
+        _unsent: the newest progress that has not been sent. While there is one, a timer is due to send it.
+    """
 
     call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
 
@@ -161,9 +182,10 @@ class ProcessStep(CurrentStep):
             raise ForkedProcessError()
         check_no_open_transaction(self.name)
         if self._cancelled.is_set():
-            raise stopped_try(self.name)  # code that has caught its timeout may have skipped an item
+            # Code that has caught its timeout may have skipped an item, so its checkpoint cannot be trusted.
+            raise stopped_try(self.name)
         self._checkpoint = dump_checkpoint(self.name, value)
-        # Each is sent at once, unlike progress: a crash, or a hang that holds the GIL, must not lose it.
+        # Unlike progress, each checkpoint is sent at once, so that a crash or a hang that holds the GIL cannot lose it.
         self._events.send("checkpoint", self.number, self._checkpoint)
         self._saves += 1
         if self._saves == self._exits_after_saves:
@@ -175,7 +197,8 @@ class ProcessStep(CurrentStep):
         progress = _Progress(current, total, text)
         if self._events.is_forked:
             return
-        with self._progress_lock:  # a tight loop must not flood the worker
+        # Progress is throttled, so that a tight loop does not flood the worker. A timer sends the newest value later.
+        with self._progress_lock:
             is_scheduled, self._unsent = self._unsent is not None, progress
             if (delay_s := self._next_progress_at - monotonic_s()) <= 0:
                 self.flush_progress()
@@ -185,7 +208,7 @@ class ProcessStep(CurrentStep):
                 timer.start()
 
     def flush_progress(self) -> None:
-        """Send the newest progress, unless it was sent."""
+        """Send the newest progress, unless it has already been sent."""
         with self._progress_lock:
             if self._unsent is not None:
                 self._events.send("progress", self.number, *self._unsent)
@@ -212,7 +235,14 @@ class _LogLevels(NamedTuple):
 
 
 class Forwarder(RootHandler):
-    """Passes each record to the worker's logger of the same name, whose handlers print it and store it."""
+    """The root log handler of a step process, which passes each record to the worker's logger of the same name.
+
+    The worker's handlers then print and store the record. Creating the handler installs it, and also enables the
+    application's own log lines in steps.
+
+    Attributes:
+        _levels: the worker's levels by logger name and its `logging.disable` level, as they were last applied.
+    """
 
     def __init__(self, events: Events) -> None:
         super().__init__()
@@ -223,6 +253,7 @@ class Forwarder(RootHandler):
         logging.Logger.isEnabledFor = own_logging.enabling(logging.Logger.isEnabledFor, running.get)  # type: ignore[method-assign]
 
     def explain_ignored_basic_config(self) -> None:
+        """Explain that `logging.basicConfig` has no effect, but only if a step has called it."""
         if running.get() is not None:  # a call during an import has had its effect in the worker
             super().explain_ignored_basic_config()
 
@@ -232,6 +263,7 @@ class Forwarder(RootHandler):
                 logging.lastResort.handle(record)
             return
         try:
+            # Format the message and the exception here, because the arguments and the traceback may not be picklable.
             fields = vars(record) | {"msg": record.getMessage(), "args": None, "exc_info": None}
             if record.exc_info:
                 fields["exc_text"] = logging.Formatter().formatException(record.exc_info)
@@ -240,22 +272,26 @@ class Forwarder(RootHandler):
             step = running.get()
             number = step.number if isinstance(step, ProcessStep) else None
             # The formatters of structlog and others need the dict that was logged, and fail on its text.
-            event: Any = record.msg
-            is_structured = type(event) is dict and not record.args and all(type(name) is str for name in event)
-            self._events.send("record", number, pack_fields(fields), pack_fields(event) if is_structured else None)
+            message: Any = record.msg
+            is_structured = type(message) is dict and not record.args and all(type(name) is str for name in message)
+            self._events.send("record", number, pack_fields(fields), pack_fields(message) if is_structured else None)
         except StepTimedOutError:
-            raise  # from `SoftLimit`
+            raise  # The step's timeout was raised in the middle of logging, and must reach the step's code.
         except Exception:  # noqa: BLE001 - logging never raises into the code that logs
             self.handleError(record)
 
     def set_levels(self, environment: Environment, *, force: bool = False) -> None:
-        """Let the loggers here create the records that the worker's loggers would."""
+        """Apply the worker's log levels, so that this process creates the same records as the worker would.
+
+        The levels are set only if the worker has changed them since the last call, or with `force`.
+        """
         own_logging.lowest_level, packages = environment.own_logging
         application_packages.update(packages)
         if environment.logs_warnings:
             logging.captureWarnings(True)
         levels = _LogLevels(environment.log_levels, environment.log_disabled)
         if force or levels != self._levels:
+            # A logger that no longer has a level in the worker is reset to NOTSET.
             for name, level in (dict.fromkeys(self._levels.by_logger, logging.NOTSET) | environment.log_levels).items():
                 logging.getLogger(name).setLevel(level)
                 if name == MAIN:
@@ -265,11 +301,14 @@ class Forwarder(RootHandler):
 
     @contextmanager
     def importing(self, environment: Environment) -> Iterator[None]:
-        """Undo what imports configure: the worker has made the same imports, so each line would be written twice."""
-        before = {handler for logger in _loggers() for handler in logger.handlers}
+        """Undo the logging configuration that imports make within the block.
+
+        The worker has made the same imports and has the same handlers, so each line would otherwise be written twice.
+        """
+        original_handlers = {handler for logger in _loggers() for handler in logger.handlers}
         yield
         for logger in _loggers():
-            for handler in [one for one in logger.handlers if one not in before]:
+            for handler in [candidate for candidate in logger.handlers if candidate not in original_handlers]:
                 logger.removeHandler(handler)
                 logger.propagate = True
         logging.getLogger().addHandler(self)
@@ -277,5 +316,6 @@ class Forwarder(RootHandler):
 
 
 def _loggers() -> list[logging.Logger]:
+    """Return all existing loggers, including the root logger."""
     named = list(logging.Logger.manager.loggerDict.values())
-    return [logging.getLogger(), *(one for one in named if isinstance(one, logging.Logger))]
+    return [logging.getLogger(), *(logger for logger in named if isinstance(logger, logging.Logger))]

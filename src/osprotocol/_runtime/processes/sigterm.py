@@ -1,7 +1,9 @@
-"""In a step process: SIGTERM is reported to the worker, which decides whether the process ends.
+"""Makes a step process report SIGTERM to its worker, which decides whether the process ends.
 
-A platform may send SIGTERM to every process of a deploy, and a step must still get its grace period then. A watchdog
-sends it to one process, which must end. Only the worker can tell the two apart.
+During a deploy, a platform may send SIGTERM to every process, and a step must still get its grace period. A watchdog
+sends it to one process, which must then end. Only the worker can distinguish the two cases.
+
+SIGTERM keeps its usual effect when the process sends it to itself, and in the children that a step forks.
 """
 
 from __future__ import annotations
@@ -30,44 +32,48 @@ class _Reporter:
 
 def report_sigterm(descriptor: int) -> None:
     """From now on, answer SIGTERM by writing the Python stack to a socket, unless this process has sent it itself."""
-    signal.signal(signal.SIGTERM, _Reporter(descriptor))  # for code that replaces the handler, and later restores it
-    # This one does the same in C, so it also works while a step hangs there. It interrupts no system call.
+    # `signal.signal` returns this handler to code that replaces it, so that such code can restore it later.
+    signal.signal(signal.SIGTERM, _Reporter(descriptor))
+    # This handler does the same in C, so it also works while a step hangs in C code. It interrupts no system call.
     faulthandler.register(signal.SIGTERM, descriptor, all_threads=False)
-    # A handler is not told who sent its signal, so a step's own guard is noticed as it sends.
+    # A handler cannot know who sent its signal. So a step's own watchdog is detected when it sends the signal.
     os.kill, signal.raise_signal = kill, raise_signal
     _restore_default_in_forks()
 
 
 def kill(pid: int, number: int, /) -> None:
-    """`os.kill`, with which this process can still terminate itself."""
+    """Send a signal like `os.kill`, but let a SIGTERM to this process terminate it."""
     if pid == os.getpid():
         _obey(number)
     _kill(pid, number)
 
 
 def raise_signal(number: int, /) -> None:
-    """`signal.raise_signal`, with which this process can still terminate itself."""
+    """Raise a signal like `signal.raise_signal`, but let a SIGTERM terminate this process."""
     _obey(number)
     _raise_signal(number)
 
 
 def _obey(number: int) -> None:
+    """Restore the default action if the signal is SIGTERM, unless the step has installed its own handler."""
     if number == signal.SIGTERM and _is_reported():
-        import ctypes  # `signal.signal` works only in the main thread, and a guard has its own
+        import ctypes  # `signal.signal` works only in the main thread, and a step's watchdog runs in another.
 
         ctypes.pythonapi.PyOS_setsig(int(signal.SIGTERM), ctypes.c_void_p(signal.SIG_DFL))
 
 
 def _is_reported() -> bool:
-    """Return False if a step has installed its own handler."""
+    """Return whether SIGTERM still has the reporting handler. A step may have installed its own."""
     return isinstance(signal.getsignal(signal.SIGTERM), _Reporter)
 
 
 def _restore_default_in_forks() -> None:
+    """Register fork handlers that give each forked child the default action for SIGTERM."""
     forking = threading.local()
 
     def block() -> None:
-        # A pool may terminate its process right after the fork, while that still has our handler.
+        # A pool may terminate its child right after the fork, while the child still has the reporting handler. Blocking
+        # the signal delays it until the default action is restored.
         forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
 
     def unblock() -> None:

@@ -1,4 +1,10 @@
-"""In a step process: raises the exception with which the worker stops a step, before it kills the process."""
+"""Raises the exception with which the worker stops a step, inside the step's process.
+
+At a timeout or a cancel, the worker does not kill the process at once. It writes an exception to the request socket and
+sends SIGUSR1. The handler here raises that exception in the step's function, so that ``finally`` blocks and hooks run.
+An async step is cancelled instead. The worker kills the process when the function has ended, or after a short grace
+period.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +20,14 @@ from osprotocol._runtime.processes.reporting import Events, ProcessStep
 
 
 class SoftLimit:
-    """Handles SIGUSR1, which the worker sends after it has written the exception to the socket for calls.
+    """Interrupts the current step when the worker sends SIGUSR1.
 
     Args:
-        errors: reads that socket without waiting.
-        events: of this process.
+        errors: reads the worker's exception from the request socket, without waiting.
+        events: this process's sender of events, which must not be interrupted in the middle of a message.
 
     Attributes:
-        task: executes the function, if that is async.
+        task: the task that executes the step's function, if that is async. The caller sets it.
     """
 
     def __init__(self, errors: Reader, events: Events) -> None:
@@ -31,8 +37,9 @@ class SoftLimit:
         self.task: asyncio.Task[Any] | None = None
 
     def armed(self, step: ProcessStep) -> ExitStack:
-        """Let the worker interrupt the block."""
-        signal.signal(signal.SIGUSR1, self._on_signal)  # each time: an import or a step may have replaced it
+        """Return a context manager within which the worker can interrupt `step`. Outside it, the signal is ignored."""
+        # Install the handler for each call, because an import or an earlier step may have replaced it.
+        signal.signal(signal.SIGUSR1, self._on_signal)
         self._step, stack = step, ExitStack()
         stack.callback(self._disarm)
         return stack
@@ -43,16 +50,21 @@ class SoftLimit:
     def _on_signal(self, number: int, frame: FrameType | None) -> None:
         if self._step is None:
             return
-        if self._events.user == threading.get_ident():  # an exception would cut a message in two
+        # This thread is sending an event, and an exception would cut the message in two. The sender raises the signal
+        # again when it is done.
+        if self._events.user == threading.get_ident():
             self._events.deferred_signal = number
             return
-        with suppress(EOFError):  # the signal is not from the worker
+        # If there is no exception to read, the signal did not come from the worker, and is ignored.
+        with suppress(EOFError):
             error = self._errors.read()
             self._step.cancelled.set()
             if self.task is None or self.task.done():
                 raise error
-            executing = asyncio.current_task(self.task.get_loop())
-            if executing is not self.task:
+            current_task = asyncio.current_task(self.task.get_loop())
+            # The step's task is suspended, so it can be cancelled in the usual way.
+            if current_task is not self.task:
                 self.task.get_loop().call_soon_threadsafe(self.task.cancel)
-            if executing is not None:  # it may never reach an await
+            # Whichever task is executing may never reach an await, so it is interrupted directly.
+            if current_task is not None:
                 raise asyncio.CancelledError(str(error))
