@@ -1,4 +1,8 @@
-"""Reads the outcomes of child runs, in one query for all that an attempt needs."""
+"""Reads the outcomes of child runs from the store, and formats them for the parent's journal.
+
+An *outcome* is a JSON object with a child's ``runId``, ``status``, ``error`` and ``result``. A parent that is claimed
+again may wait for thousands of children, so the requests of all its branches are collected and answered by one query.
+"""
 
 from __future__ import annotations
 
@@ -17,32 +21,38 @@ from osprotocol._values.large import with_last_field
 from osprotocol.protocol.run import RunStatus
 
 WITHDRAWN = "another operation finished first"
-"""The cancel reason of a child run that lost a `ctx.first`. It is stored, and only `_was_withdrawn` reads it."""
+"""The cancel reason of a child run that has lost a `ctx.first`. Stored runs are recognized by this exact text."""
 _INLINE_RUNS = 200
-"""More runs than this are read off the event loop."""
+"""The largest batch that may be read on the event loop."""
 
 
 class _Lookup(NamedTuple):
     """A branch's request for the outcome of a run."""
 
     run_id: str
-    then: Callable[[str | None], None]  # gets the JSON of the outcome, or None if the run has not ended
+    then: Callable[[str | None], None]  # receives the JSON of the outcome, or None if the run has not ended
 
 
 class _Lookups(list[_Lookup]):
-    """The lookups of an attempt's branches, collected until all are suspended. The agenda waits for the results."""
+    """The lookups of one attempt that have not been sent yet."""
 
 
-def request_outcome(attempt: Attempt, run_id: str, then: Callable[[str | None], None]) -> None:
-    """Call `then` in a later loop iteration with the JSON of a run's outcome, or None if it has not ended."""
+def request_outcome(attempt: Attempt, run_id: str, callback: Callable[[str | None], None]) -> None:
+    """Read a run's outcome, and pass its JSON to `callback` in a later loop iteration.
+
+    The callback receives None if the run has not ended. It is not called if the attempt is over by then.
+    """
     pending = attempt.local(_Lookups)
+    # The first lookup schedules the batch. Until that is read, the run is not parked, and the outcome queue delivers
+    # nothing, because the batch may contain an earlier outcome.
     if not pending:
         done = attempt.scheduler.expect(attempt.pump, is_busy=True, for_outcome=True)
         attempt.worker.loop.call_soon(_send, attempt, done)
-    pending.append(_Lookup(run_id, then))
+    pending.append(_Lookup(run_id, callback))
 
 
 def _send(attempt: Attempt, done: Callable[[], None]) -> None:
+    """Query the collected lookups once all branches are suspended, and then call `done`."""
     if attempt.scheduler.runnable and not attempt.claim.is_over:
         attempt.worker.loop.call_soon(_send, attempt, done)
         return
@@ -54,33 +64,38 @@ def _send(attempt: Attempt, done: Callable[[], None]) -> None:
     done()
 
 
-def _deliver(attempt: Attempt, batch: _Lookups, outcomes: dict[str, str]) -> None:
+def _deliver(attempt: Attempt, batch: _Lookups, outcome_by_run_id: dict[str, str]) -> None:
+    """Call the callback of each lookup. A large batch is spread over several iterations of the event loop."""
     if len(batch) > FEW:
-        attempt.scheduler.pace(partial(then, outcomes.get(run_id)) for run_id, then in batch)
+        attempt.scheduler.pace(partial(callback, outcome_by_run_id.get(run_id)) for run_id, callback in batch)
         return
-    for run_id, then in batch:
+    for run_id, callback in batch:
         if not attempt.claim.is_over:
-            then(outcomes.get(run_id))
+            callback(outcome_by_run_id.get(run_id))
 
 
 def read_outcomes(run_ids: Sequence[str], reader: Reader) -> dict[str, str]:
-    """Return the JSON of each run's outcome by run id, omitting runs that have not ended."""
+    """Return the JSON of each run's outcome by run id, without the runs that have not ended."""
     return {state.id: outcome_of(state, result, error) for state, result, error in reader.ended_among(run_ids)}
 
 
 def lost_outcome(run_id: str) -> str:
-    """Return the outcome that a child run which lost a `ctx.first` will have."""
+    """Return the outcome that a child run will have once it is cancelled for losing a `ctx.first`."""
     return outcome_of(RunState(id=run_id, status=RunStatus.CANCELLED, cancel_reason=WITHDRAWN), None, None)
 
 
 def outcome_of(state: RunState, result: str | None, error: str | None) -> str:
-    """Return the JSON of a child run's outcome, as its parent's journal records it."""
-    facts = {"runId": state.id, "status": state.status.value}
+    """Return the JSON of a child run's outcome, as its parent's journal records it.
+
+    `result` and `error` are the child's stored JSON texts, or None if it has none.
+    """
+    fields = {"runId": state.id, "status": state.status.value}
     if _was_withdrawn(state):
         error = encode({"type": Withdrawn.__name__, "message": WITHDRAWN})
     elif state.status is RunStatus.CANCELLED:
-        facts["reason"] = state.cancel_reason or "no reason given"
-    head = encode(facts)
+        fields["reason"] = state.cancel_reason or "no reason given"
+    head = encode(fields)
+    # Splice in the stored texts without decoding them, which would drop the result's type metadata.
     return with_last_field(f'{head[:-1]},"error":{error or "null"},"result":', result or "null")
 
 

@@ -1,4 +1,9 @@
-"""`RunCall`: what `ctx.run` and `ctx.start` share to recognize the run that they have started."""
+"""The base class for the calls of `ctx.run` and `ctx.start`, which both start another run.
+
+On a replay or retry, such a call has to recognize the run that it started before, or it would start a second one. The
+record of the call has only a digest of the input, and that digest can change with a new default value, type or release.
+So if the digests differ, the input is also compared with the stored input of the recorded run.
+"""
 
 from __future__ import annotations
 
@@ -29,10 +34,18 @@ from osprotocol.workflow import StepDefinition, Workflow
 
 
 class RunCall(OperationCall):
-    """A call that starts a run of a workflow with the input `data`.
+    """A call that starts a run of a workflow or task. `OperationCall` documents the methods that compare it.
+
+    Args:
+        attempt: the attempt whose code makes the call.
+        position: the position of the call.
+        workflow: the workflow or task to start.
+        data: the JSON of the new run's input.
+        start_key: for `ctx.start`, the digest of the idempotency key, or ``""`` without a key. None for `ctx.run`.
 
     Attributes:
-        generated_values: the checksum of the draws that its caller has seen.
+        generated_values: the checksum of the UUIDs, random numbers and times that the calling code has seen. A retry
+            uses it to decide whether those may explain a changed input.
     """
 
     __slots__ = ("_names", "attempt", "data", "generated_values", "position", "workflow")
@@ -47,11 +60,17 @@ class RunCall(OperationCall):
         attempt.write_buffer.require_format_of(data)
 
     def note_generated_values(self) -> None:
-        """Set `generated_values`. Its records are written later, outside the task that has seen them."""
+        """Capture `generated_values`. Call this in the task of the calling code.
+
+        The checksum comes from a context variable, and the call's records are written later, outside that task.
+        """
         self.generated_values = self.attempt.caller.generated_values_checksum
 
     def stored_digest(self, *, lost_race: bool = False) -> str:
-        """Return its digest and details, which name the arguments of a task."""
+        """Return the digest for the call's records, with its details. For a task, these name its arguments.
+
+        `lost_race` records that another branch had already won the `ctx.first` around the call.
+        """
         if self._names is None and self.workflow._is_task:
             self._names = input_names(self.data)
         return with_details(
@@ -76,19 +95,20 @@ class RunCall(OperationCall):
         return differs_by_defaults(self.workflow, self.data, recorded, None if stored is None else stored.json)
 
     def has_unstable_digest(self) -> bool:
+        """Return whether an earlier release may have computed another digest for this same input."""
         return type(self.data) is Reordered or Arguments(*self.workflow.parameters.load(self.data)).has_legacy_digest
 
     def show(self) -> dict[str, Any]:
         return {"input": decode(self.data)}
 
     def _had_other_digest(self) -> bool:
-        """Return whether releases up to 0.3.0, which left its sets unsorted, would not recognize the call."""
+        """Return whether releases up to 0.3.0, which did not sort sets, would compute another digest."""
         if type(self.data) is not Reordered:
             return False
         return child_digest(self.workflow, self.data.former, self.fingerprint.start_key) != self.digest
 
     def start_command(self) -> c.Start:
-        """Return the command that starts the run, in the trace of the code that calls it."""
+        """Return the command that starts the run. If the caller is traced, the new run joins that trace."""
         if self._had_other_digest():
             self.attempt.write_buffer.require_format(SAFE_RECOVERY)
         state = self.attempt.claim.state
@@ -97,17 +117,19 @@ class RunCall(OperationCall):
 
 
 def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any], data: bytes) -> bool:
-    """Return whether the run that a record names has this input."""
+    """Return whether the run that `recorded` has started has the input `data`, under the current types."""
     stored = _stored_input(attempt, recorded)
     if is_same_input(recorded, stored, workflow, data):
         return True
     if stored is None or not workflow._is_task:
         return False
-    bare = stored._replace(json=without_spelling(stored.json).decode())
-    return is_same_input(recorded, bare, workflow, without_spelling(data))
+    # A task's input also notes how many arguments were passed by position. Compare again without that.
+    normalized = stored._replace(json=without_spelling(stored.json).decode())
+    return is_same_input(recorded, normalized, workflow, without_spelling(data))
 
 
 def _stored_input(attempt: Attempt, recorded: Recorded) -> StoredInput | None:
+    """Return the input of the run that a record has started; None if there is no such run."""
     return None if recorded.run_id is None else attempt.journal.read(_input_of, attempt.worker.store, recorded.run_id)
 
 

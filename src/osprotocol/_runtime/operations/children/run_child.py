@@ -1,4 +1,13 @@
-"""Child runs: starts one at a position of the code, and delivers its outcome."""
+"""Implements `ctx.run`, which starts a child run, waits for it, and returns its result or raises its failure.
+
+The parent's journal has two records for a child: ``child.started``, which is committed together with the new run, and
+``child.completed`` with the JSON of the outcome (see `outcomes.py`). A pass that finds only the first *adopts* the
+existing run instead of starting another. In a retry of the parent, a new child *continues* the unsuccessful child of
+the same call, and so keeps that child's completed steps.
+
+If a gather stops the calling branch, the branch still waits for its child. If the branch loses a `ctx.first`, the child
+is *withdrawn*: it is cancelled, and the branch waits for its cleanup. Start reading at `run_child`.
+"""
 
 from __future__ import annotations
 
@@ -62,11 +71,11 @@ class _ChildCall(RunCall):
     """One call of `ctx.run`.
 
     Attributes:
-        id: of the child run.
-        key: its row key, if this pass started it.
-        branch: the branch that waits for it.
-        arguments: those of the call, for the excerpt of its item if it fails.
-        wait: what the code waits on.
+        id: the id of the child run; empty until that is started or adopted.
+        key: the child's row key if this pass has started it; otherwise 0.
+        branch: the branch that waits for the child.
+        arguments: the call's arguments. If the child fails, its error shows an excerpt of them.
+        wait: the future that the branch waits on; set by `_start_or_adopt`.
     """
 
     __slots__ = ("arguments", "branch", "id", "key", "wait")
@@ -85,22 +94,29 @@ class _ChildCall(RunCall):
         if recorded.digest == self.digest:
             return None
         if self.is_first_release(recorded) or recorded.digest == old_child_digest(self.data):
-            return None  # even if the child run has been pruned
+            return None  # a digest of an earlier release, which matches even if the child run has been deleted
         return None if has_input(self.attempt, recorded, self.workflow, self.data) else self.show()
 
     def is_first_release(self, recorded: Recorded) -> bool:
-        """Return whether a record is the one that the first release wrote for this call."""
+        """Return whether release 0.1 wrote `recorded` for this same call."""
         return first_release.recorded_child(self.attempt.claim.state, recorded, self.data)
 
     def load(self, outcome: str) -> object:
+        """Raise an error if a recorded result does not fit the output type. A recorded failure always fits."""
         return decode(outcome)["status"] != "completed" or self.workflow.output.load(value_in(outcome, "result"))
 
     def entry(self, type: str, value: str) -> c.Entry:
+        """Return a journal entry of the given event type for this call."""
         digest = self.stored_digest(lost_race=self.branch.is_beaten)
         return c.Entry(type, self.position, self.name, digest, None, value)
 
     def ended(self, changes: Mapping[int, Change]) -> None:
-        """Deliver the outcome if the child run has ended, in one of these changes or earlier."""
+        """Deliver the child's outcome if the child has ended.
+
+        The scheduler calls this when the child has ended or its cleanup needs attention. `changes` has the runs that
+        the commit has changed, by row key.
+        """
+        # If the child has completed in this very commit, its result is at hand, which saves a query.
         change = changes.get(self.key)
         if change is not None and change.events and change.events[-1].type == "run.completed":
             self.finish(outcome_of(change.state, change.events[-1].value, None))
@@ -109,50 +125,58 @@ class _ChildCall(RunCall):
             self._limit_wait()
 
     def _limit_wait(self) -> None:
-        """Let a race wait only for the cleanup time if its loser's cleanup needs attention, which may take days."""
+        """Set a deadline for the wait if the child has lost a race and its cleanup needs attention.
+
+        A person may take days to answer, so the race waits only for the cleanup time.
+        """
         attempt = self.attempt
-        held = next((one for one in attempt.history.held_children if self.id in (one.value or "")), None)
-        if held is not None and self.position in attempt.scheduler.answers and self.branch.has_lost:
+        held_event = next((event for event in attempt.history.held_children if self.id in (event.value or "")), None)
+        if held_event is not None and self.position in attempt.scheduler.answers and self.branch.has_lost:
             entry = self.entry("child.completed", lost_outcome(self.id))
-            until = held.at + attempt.cancellation.clock.period_us
+            deadline = held_event.at + attempt.cancellation.clock.period_us
             attempt.outcome_queue.add_timer(
-                until, attempt.claim.state.paused_us, held.number, self.branch, self.wait, entry
+                deadline, attempt.claim.state.paused_us, held_event.number, self.branch, self.wait, entry
             )
 
     def _finish_with_item(self, outcome: str | None) -> None:
-        """Deliver an outcome that may be a failure, which then names its item."""
-        if outcome is not None and not needs_loading(outcome):  # only a result is ever large
+        """Like `finish`, but first add to a failure an excerpt of the item that the child was called with."""
+        if outcome is not None and not needs_loading(outcome):  # a large outcome is a result, and never a failure
             outcome = outcome_with_item(outcome, self.branch, self.workflow, self.arguments)
         self.finish(outcome)
 
     def finish(self, outcome: str | None) -> None:
-        """Deliver the outcome, if there is one and the code still waits for it."""
+        """Queue the outcome for the waiting branch. None means that the child has not ended, and does nothing.
+
+        A large result is loaded first. The outcome is dropped if the code no longer waits for it.
+        """
         attempt = self.attempt
         if outcome is not None and needs_loading(outcome):
             fetch(attempt, outcome, self.finish)
         elif outcome and self.position in attempt.scheduler.answers and not self._is_cancelled_with_parent(outcome):
             attempt.scheduler.listen(self.position, None)
+            # Outcomes are delivered in the order in which they happened, so look for the event of the child's end.
             event = attempt.history.take_answer(self.position)
             if event is not None and self.id in (event.value or ""):
                 moment = Moment(event.at, event.number)
-            else:  # it ended during an earlier attempt, or the event has not reached this process yet
+            else:  # the child ended in an earlier attempt, or its event has not reached this process yet
                 moment = Moment(attempt.worker.clock.now(), attempt.claim.seen + 1)
             attempt.outcome_queue.add(moment, self.branch, self.wait, self.entry("child.completed", outcome), outcome)
 
     def _is_cancelled_with_parent(self, outcome: str) -> bool:
-        """Return whether the child run was cancelled with its parent, whose code then gets the cancel instead.
+        """Return whether the child was cancelled with its parent, whose code then gets the cancel instead.
 
-        A queued child run ends in the commit that cancels its parent.
+        This can happen before the cancel is delivered: a queued child ends in the commit that cancels its parent.
         """
         return self.attempt.barrier.is_cancel_pending and decode(outcome)["status"] == "cancelled"
 
     def withdraw(self) -> None:
-        """Cancel the child run, whose outcome is no longer needed."""
+        """Cancel the child run, because its branch has lost a race."""
         attempt = self.attempt
         cancel = c.Cancel(f"run:{attempt.claim.id}", WITHDRAWN, following=True)
 
         def begin(transaction: Transaction) -> None:
-            # The start may be part of this transaction: it has set the key by now, and `find` would not see it.
+            # The child may have been started earlier in this same transaction. Its key is then set, but
+            # `transaction.find` would not see the run.
             child = transaction.state(self.key) if self.key else transaction.find(self.id)
             if child is not None:
                 transaction.apply(child.key, cancel)
@@ -161,15 +185,20 @@ class _ChildCall(RunCall):
         self._limit_wait()
 
     def use_previous_outcome(self, run_id: str, error: InvalidTransitionError) -> None:
-        """Use the outcome of the previous child run, because that run cannot be continued."""
+        """Deliver the outcome of the earlier child run `run_id`, because a new child could not continue that run.
+
+        `error` says why it could not. If there is no usable outcome either, the attempt fails with that error.
+        """
 
         def on_outcome(outcome: str | None) -> None:
-            if outcome is None or error.run_id != run_id:  # it is still running, or it or a child of it was deleted
-                # No record has this error, so code that caught it and went on could not be replayed.
+            if outcome is None or error.run_id != run_id:  # the run has not ended, or it or a descendant was deleted
+                # The journal has no record of this error, so code that caught it and continued could not be replayed.
+                # Recording it as a misuse fails the attempt in any case.
                 self.attempt.scheduler.throw(self.wait, self.attempt.diagnostics.record(error))
                 return
             self.id = run_id
-            if outcome == lost_outcome(run_id) and host_of(self.position):  # this caller has not withdrawn it
+            # In `ctx.host`, the present caller has not withdrawn the child, so report a plain cancel.
+            if outcome == lost_outcome(run_id) and host_of(self.position):
                 outcome = encode({**decode(outcome), "error": None})
             self.attempt.journal.record(self.entry("child.started", encode({"runId": run_id})))
             self._finish_with_item(outcome)
@@ -180,7 +209,13 @@ class _ChildCall(RunCall):
 async def run_child(
     attempt: Attempt, branch: Branch, workflow: Workflow[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Any:
-    """Return the output of a child run, or raise its failure: replay it, reuse it, or start it and wait."""
+    """Run a workflow as a child at the branch's next position, and return its result.
+
+    The outcome is replayed from the journal, reused from an earlier attempt, or awaited.
+
+    Raises:
+        ChildFailedError: the child failed or was cancelled.
+    """
     _check_depth(attempt)
     try:
         data, losses = workflow.parameters.dump_with_losses(args, kwargs)
@@ -197,12 +232,12 @@ async def run_child(
         replayed = await replay_outcome(attempt, branch, child.position, recorded.completed)
         return _outcome(child, replayed, recorded)
 
-    # Reuse it: an earlier attempt has made the same call, or a person gives its outcome.
+    # Reuse it: an earlier attempt has made the same call, or a person supplies its outcome.
     earlier = recorded or await _take_reusable(child)
     if earlier is None:
         workflow.output.check()
-        if chosen := await _ask_if_in_doubt(child):
-            return _outcome(child, chosen.value, None)
+        if chosen_entry := await _ask_if_in_doubt(child):
+            return _outcome(child, chosen_entry.value, None)
         _check_new_start(child, losses)
     elif earlier.completed is not None:
         return _outcome(child, earlier.completed, earlier)
@@ -220,13 +255,17 @@ def _check_depth(attempt: Attempt) -> None:
 
 
 def _check_options(workflow: Workflow[..., Any]) -> None:
+    """Reject the run options that a child run cannot have."""
     refuse_connection(workflow.run_options)
     if workflow.run_options.idempotency_key is not None:
         raise InvalidOptionError("idempotency_key", "is not allowed for a child run, which its parent starts only once")
 
 
 def _check_new_start(child: _ChildCall, losses: Collection[Loss]) -> None:
-    """Check what a recorded child run is excused from, since it may have begun before these checks existed."""
+    """Check the options and the input of a child that has no record yet.
+
+    A recorded child is exempt, because a release without these checks may have started it.
+    """
     attempt, workflow = child.attempt, child.workflow
     if workflow.run_options.has_functions:
         attempt.worker.check_options(workflow, workflow.run_options)
@@ -235,17 +274,21 @@ def _check_new_start(child: _ChildCall, losses: Collection[Loss]) -> None:
 
 
 async def _ask_if_in_doubt(child: _ChildCall) -> c.Entry | None:
-    """Return the outcome that a person chooses for a call that may repeat an earlier one; None to start the run."""
+    """Ask a person if the call may repeat an earlier one. Return the chosen outcome; None to start the run."""
     attempt = child.attempt
     may_repeat = attempt.history.retry_event or attempt.matcher.provisional
     if not may_repeat:
         return None
-    outcome_with = partial(with_last_field, '{"runId":"","status":"completed","error":null,"result":')
-    return await ask_before_start(attempt, child.branch, child, child.workflow.output, outcome_with)
+    outcome_for_result = partial(with_last_field, '{"runId":"","status":"completed","error":null,"result":')
+    return await ask_before_start(attempt, child.branch, child, child.workflow.output, outcome_for_result)
 
 
 async def _pass_boundary(child: _ChildCall, recorded: Recorded | None) -> None:
-    """Wait until something new may start. A `recorded` child run is awaited even if a cancel or a stop comes first."""
+    """Wait until something new may start.
+
+    If `recorded` is not None, an earlier pass has started the child, which may still be running. Then a cancel makes
+    the cleanup wait for the child. A stop of the branch is usually ignored, so that the caller waits for the child.
+    """
     attempt = child.attempt
     try:
         await attempt.pass_boundary(child.branch, durable=False)
@@ -256,18 +299,20 @@ async def _pass_boundary(child: _ChildCall, recorded: Recorded | None) -> None:
     except BranchStopped:
         if recorded is None or recorded.begun is None:
             raise
-        # It was still running when its group stopped, and the process that should have awaited it is gone.
+        # The child was still running when its group was stopped, and the pass that should have awaited it is gone.
         child.id = decode(recorded.begun.value)["runId"]
         if child.branch.has_lost:
             child.withdraw()
+        # Later records normally mean that the earlier pass did not wait for the child. But they may also be the cleanup
+        # after a cancel that ended its wait, and that this replay has yet to deliver.
         is_cancel_ahead = attempt.history.cancel.at is not None and not attempt.cancellation.is_delivered
         has_waited_until_cancel = is_cancel_ahead and recorded.format >= STOPPED_WORK
         if attempt.history.has_passed(after(child.position)) and not has_waited_until_cancel:
-            raise  # the code continued without it
+            raise  # the earlier pass continued without the child
 
 
 async def _start_or_adopt(child: _ChildCall, earlier: Recorded | None) -> None:
-    """Give the call its run, and listen for the end of that. The run of an `earlier` record may have ended."""
+    """Start the child run, or adopt the run of the `earlier` record, and listen for its end."""
     attempt = child.attempt
     child.wait = Wait()
     child.note_generated_values()
@@ -275,15 +320,20 @@ async def _start_or_adopt(child: _ChildCall, earlier: Recorded | None) -> None:
     if not child.id:
         _start(child, previous)
     attempt.scheduler.listen(child.position, child.ended)
+    # From here on, a stop of the branch does not interrupt the wait, and a lost race calls `withdraw`.
     attempt.cancellation.set_draining(child.position, child)
     if earlier is not None:
         if child.branch.has_lost:
             attempt.outcome_queue.withdraw(child.branch, child.wait)
+        # An adopted run may have ended already, so check once.
         child.ended({})
 
 
 async def _wait_for_end(child: _ChildCall) -> Event | str:
-    """Return the outcome of the child run. After a cancel, the cleanup waits for it instead."""
+    """Wait for the child's outcome, and return its JSON or the event that records it.
+
+    If the run's cancel interrupts the wait, the parent's cleanup waits for the child instead.
+    """
     attempt = child.attempt
     try:
         outcome: Event | str | None = await attempt.scheduler.outcome(child.branch, child.position, child.wait)
@@ -293,10 +343,12 @@ async def _wait_for_end(child: _ChildCall) -> Event | str:
         raise
     finally:
         attempt.cancellation.set_draining(child.position, None)
+    # The outcome is None if the deadline of `_limit_wait` has ended the wait.
     return outcome or lost_outcome(child.id)
 
 
 async def _take_reusable(child: _ChildCall) -> Recorded | None:
+    """Take and return the record of the same call in an earlier attempt; None if there is none."""
     if not child.attempt.history.reusable:
         return None
     if child.branch.race is not None:
@@ -305,31 +357,33 @@ async def _take_reusable(child: _ChildCall) -> Recorded | None:
 
 
 async def _drop_withdrawn(child: _ChildCall) -> None:
-    """Discard the outcome of a child run whose race a failure ended in an earlier attempt.
+    """Discard the reusable outcome of a child that was withdrawn only because another branch of its race failed.
 
-    Unless the call loses again, a new child run starts.
+    The retry may get past that failure. So unless the call loses the race again, a new child run starts.
     """
     attempt = child.attempt
     for reusable in attempt.history.reusable.at(child.position):
-        ended = reusable.completed
-        if reusable.kind != "child" or ended is None:
+        end_event = reusable.completed
+        if reusable.kind != "child" or end_event is None:
             continue
-        was_stopped_by_failure = _is_withdrawn(ended) and not reusable.details.lost_race
+        was_stopped_by_failure = _is_withdrawn(end_event) and not reusable.details.lost_race
         if was_stopped_by_failure:
             await attempt.pass_boundary(child.branch, durable=False)
-            await attempt.outcome_queue.await_old_turn(child.branch, ended)
+            await attempt.outcome_queue.await_old_turn(child.branch, end_event)
             attempt.history.reusable.take(child.position, "child", reusable.name, reusable.digest)
 
 
-def _is_withdrawn(ended: Event) -> bool:
-    outcome = decode(ended.value)
+def _is_withdrawn(end_event: Event) -> bool:
+    """Return whether a ``child.completed`` event says that the child was withdrawn."""
+    outcome = decode(end_event.value)
     return outcome["status"] != "completed" and (outcome.get("error") or {}).get("type") == Withdrawn.__name__
 
 
 async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) -> Previous | None:
-    """Return the earlier child run to continue, if there is one.
+    """Return the earlier child run that a new child should continue; None if there is none.
 
-    If that run is recorded at this position, or has completed for this run alone, adopt it as `child.id` instead.
+    Instead, this may adopt the earlier run by setting `child.id`, so that no new child starts. That happens if the run
+    is recorded at this position, or if it has been retried meanwhile and has completed.
     """
     attempt = child.attempt
     if recorded.begun is None:
@@ -338,28 +392,30 @@ async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) 
     if child.position in attempt.history.recorded:
         child.id = previous_id
         return None
+    # A retry or fork of the parent sets "repeat" if the child has to ask for its approvals again.
     how = decode(recorded.begun.value).get("repeat", "retry")
     if how == "fork":
         return Previous(previous_id, how)
     newest = await find(attempt, branch, lambda reader: last_successor(reader.find, previous_id))
+    # Continue the newest retry of the child. If that belongs to another parent, its decisions do not count here.
     if newest is not None and newest.id != previous_id:
         previous_id, how = newest.id, how if newest.parent in (None, attempt.claim.key) else "again"
-    ended = (await find(attempt, branch, partial(read_outcomes, [previous_id]))).get(previous_id)
-    if how == "retry" and ended is not None and decode(ended)["status"] == "completed":
-        child.id = previous_id  # it was continued meanwhile
+    outcome = (await find(attempt, branch, partial(read_outcomes, [previous_id]))).get(previous_id)
+    if how == "retry" and outcome is not None and decode(outcome)["status"] == "completed":
+        child.id = previous_id  # a retry of the child has completed meanwhile
         return None
     return Previous(previous_id, how)
 
 
 def _start(child: _ChildCall, previous: Previous | None) -> None:
-    """Start the child run. It continues the run `previous`, if there is one."""
+    """Queue the transaction that records the start and creates the child run, which continues `previous` if given."""
     attempt, parent = child.attempt, child.attempt.claim.state
     start = child.start_command()
     entry = child.entry("child.started", encode({"runId": start.id}))
     child.id, is_cleanup = start.id, attempt.cancellation.is_cleaning_up
 
     def begin(transaction: Transaction) -> Any:
-        child.key = 0  # a try that was not committed may have set it
+        child.key = 0  # this function runs again if its transaction is retried
         attempt.claim.record_in(transaction, entry)
         state = attempt.worker.start_child(transaction, start, parent, child.position, previous)
         child.key = state.key
@@ -383,13 +439,22 @@ def _start(child: _ChildCall, previous: Previous | None) -> None:
     attempt.worker.remember_options(start.id, child.workflow.run_options)
 
 
-def _outcome(child: _ChildCall, value: Any, recorded: Recorded | None) -> Any:
-    text: str = (value.value or "null") if isinstance(value, Event) else value
+def _outcome(child: _ChildCall, stored_outcome: Any, recorded: Recorded | None) -> Any:
+    """Return the child's result as its declared type, or raise its failure as a `ChildFailedError`.
+
+    Args:
+        child: the call.
+        stored_outcome: the JSON of the outcome, or the event that has it.
+        recorded: the record of the call, if there is one. A failure that release 0.1 recorded keeps its old text.
+    """
+    text: str = (stored_outcome.value or "null") if isinstance(stored_outcome, Event) else stored_outcome
     outcome = decode(text)
     workflow, position = child.workflow, child.position
     if outcome["status"] == "completed":
-        what = f"result of child run {workflow.name}"
-        return load(child.attempt, position, what, workflow.output.load, value_in(text, "result"), workflow.output)
+        description = f"result of child run {workflow.name}"
+        return load(
+            child.attempt, position, description, workflow.output.load, value_in(text, "result"), workflow.output
+        )
     error = outcome.get("error") or {}
     failure = ChildFailedError(
         outcome["runId"], workflow.name, outcome["status"], error.get("type", ""), error.get("message", ""), position
@@ -399,6 +464,7 @@ def _outcome(child: _ChildCall, value: Any, recorded: Recorded | None) -> Any:
     failure.__cause__ = RecordedTraceback(error["traceback"]) if error.get("traceback") else None
     failure._cancel_reason = outcome.get("reason")
     child.attempt.local(RequestedDelays).note(position, error.get("details") or {})
+    # The position tells a retry which operation to repeat. A terminal failure is not retried automatically.
     failure.__osp_position__ = position  # type: ignore[attr-defined]
     failure.__osp_terminal__ = is_decided(outcome)  # type: ignore[attr-defined]
     note_items(failure, items_in(outcome.get("details")))

@@ -1,7 +1,8 @@
-"""`ctx.start`: starts a run that has no parent, once for a position of the code.
+"""Implements `ctx.start`, which starts an independent run and returns its id without waiting for it.
 
-The journal has it as a step. Its `step.started` is committed together with the new run and holds that run's id, so
-neither a crash nor a retry leaves any doubt about it.
+The new run has no parent, so it outlives its starter. The journal records the call as a step. Its ``step.started``
+record holds the new run's id and is committed together with that run, so neither a crash nor a retry can start the run
+twice.
 """
 
 from __future__ import annotations
@@ -27,10 +28,15 @@ from osprotocol.protocol.run import refuse_connection
 from osprotocol.workflow import Workflow
 
 _KEY_CHARACTERS = 12
+"""How many characters of the idempotency key's digest the call's digest includes."""
 
 
 class _StartCall(RunCall):
-    """One call of `ctx.start`. Its digest covers the input and the idempotency key."""
+    """One call of `ctx.start`. Its digest covers the input and the idempotency key.
+
+    Attributes:
+        key_digest: a short digest of the idempotency key; empty if the call has no key.
+    """
 
     __slots__ = ("key_digest",)
 
@@ -60,15 +66,21 @@ class _StartCall(RunCall):
         return run_id
 
     def entry(self, type: str, value: Any) -> c.Entry:
+        """Return a journal entry of the given event type for this call, with `value` encoded as JSON."""
         return c.Entry(type, self.position, self.name, self.stored_digest(), None, encode(value))
 
     def result_of(self, outcome: Event | c.Entry) -> str:
-        """Return the id in the record of its outcome, or raise its error."""
+        """Return the run id in the record of the call's outcome.
+
+        Raises:
+            IdempotencyConflictError: the record is that of a failure.
+        """
         value = decode(outcome.value)
         if outcome.type == "step.completed":
             return str(value)
         error = IdempotencyConflictError(*value["facts"])
-        # The code may pass the text to a step, so it is the same in every release.
+        # The code may pass the error's text to a step, so that text must be the same in every release. The advice goes
+        # into a note instead.
         error._addition = ""
         error.add_note(_prices.ANOTHER_KEY)
         vars(error).update(__osp_position__=self.position, __osp_terminal__=False)
@@ -78,7 +90,7 @@ class _StartCall(RunCall):
 async def start_run(
     attempt: Attempt, branch: Branch, workflow: Workflow[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> str:
-    """Start a run at the next position of a branch, and return its id."""
+    """Start an independent run at the branch's next position, and return its id."""
     data, losses = workflow.parameters.dump_with_losses(args, kwargs)
     refuse_connection(workflow.run_options)
     call = _StartCall(attempt, branch.next_position(), workflow, data)
@@ -86,19 +98,22 @@ async def start_run(
     await pass_rejections(attempt, branch, f"the start of {workflow.name}", is_new=recorded is None)
     if recorded is not None and recorded.completed is not None:
         return call.result_of(await replay_outcome(attempt, branch, call.position, recorded.completed))
+    # In a retry, an earlier attempt may have made the same call, perhaps at another position.
     recorded = recorded or await take_reusable(attempt, branch, call.position, call)
     if recorded is not None and recorded.completed is not None:
         return call.result_of(recorded.completed)
     if recorded is None:
         workflow.output.check()
+        # If the call may repeat an earlier one although they differ, a person decides whether to start the run.
         if (attempt.history.retry_event or attempt.matcher.provisional) and (
-            chosen := await ask_before_start(attempt, branch, call, Codec(str, "the id of a run"), str)
+            chosen_entry := await ask_before_start(attempt, branch, call, Codec(str, "the id of a run"), str)
         ):
-            return call.result_of(chosen)
+            return call.result_of(chosen_entry)
         attempt.worker.check_options(workflow, workflow.run_options)
         if losses:
             report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)
     await attempt.pass_boundary(branch, durable=False)
+    # A record without an outcome means that the run exists, and only the call's outcome is missing.
     run_id = None if recorded is None else recorded.run_id
     outcome = await _commit(call, branch) if run_id is None else call.entry("step.completed", run_id)
     await attempt.journal.conclude(branch, outcome)
@@ -106,7 +121,10 @@ async def start_run(
 
 
 async def _commit(call: _StartCall, branch: Branch) -> c.Entry:
-    """Store the run together with the record of its id, and return the record of the call's outcome."""
+    """Commit the new run together with the record of its id. Return the entry for the call's outcome, unwritten.
+
+    If a run with the same idempotency key exists, the outcome is that run's id, or a failure if the two conflict.
+    """
     attempt = call.attempt
     start, wait = call.start_command(), Wait()
 

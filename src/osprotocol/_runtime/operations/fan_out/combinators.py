@@ -1,4 +1,12 @@
-"""Runs the branches of `ctx.gather`, `ctx.map` and `ctx.first`, and joins them."""
+"""Runs the branches of `ctx.gather`, `ctx.map` and `ctx.first`, and waits until all of them have ended.
+
+Each operation gets a branch with positions of its own: in a group at position 3, the operation with index 0 has
+``3.1.1``, ``3.1.2`` and so on. Positions therefore do not depend on the order in which the branches run.
+
+A failure, or the first result of a race, can *stop* the group: its other branches start nothing new, but may finish a
+running step and clean up. The group waits for that, so no stopped work runs beside the code that follows.
+`_runtime/core/groups.py` implements the stop.
+"""
 
 from __future__ import annotations
 
@@ -26,144 +34,190 @@ from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol.errors import ChildFailedError, LimitExceededError, PartialFailureError, StepFailedError
 
 _WITH_CODE = ("ctx.first", "ctx.gather", "ctx.host")
+"""The operations that may run workflow code of their own, unlike a single step or wait."""
 _FAILURES_SHOWN = 10
-"""Failures in the exception group. A traceback of thousands is slow to format, and too long to read."""
+"""The most failures in an exception group. A traceback of thousands is slow to format, and too long to read."""
 
 _Make: TypeAlias = Callable[[int], Coroutine[Any, Any, Any]]
+"""A function that returns the operation for the branch with a given index, counted from 0."""
 
 
 class FanOut(BranchGroup):
-    """A group at the next position of a branch, with a branch of its own for each operation."""
+    """A group of parallel branches, one for each operation. Creating it takes the calling branch's next position.
+
+    Args:
+        attempt: the attempt that executes the group.
+        branch: the calling branch, which waits for the group.
+        size: the number of operations.
+        stops: whether the first failure stops the other branches.
+        is_race: whether the first result also stops them, as in `ctx.first`.
+
+    Attributes:
+        outcomes: the result or the exception of each branch, by index; None for a branch that has neither.
+    """
 
     def __init__(self, attempt: Attempt, branch: Branch, size: int, *, stops: bool, is_race: bool = False) -> None:
         check_size(size)
         super().__init__(branch.next_position(), size, stops=stops, is_race=is_race)
+        # `_left` counts the branches that have not ended, including those that have not started.
         self._attempt, self._branch, self._left = attempt, branch, size
         self.outcomes: list[Any] = [None] * size
         self.indexes = None if is_race else range(size)
         self._branches: list[Branch] = []
         self._waiting: deque[int] = deque()
+        """The indexes of the branches that wait for a slot under `max_concurrency`."""
         self._wait: Join | None = None
+        # `_is_closed`: a cancel has reached the group, so no more branches start. `_is_interrupted`: a branch has ended
+        # without an outcome because it was stopped or unwound.
         self._is_closed = self._is_interrupted = False
 
     async def run(
         self, make: _Make, max_concurrency: int | None = None, progress: MapProgress | None = None
     ) -> list[Any]:
-        """Start the operation that `make` returns for each number, wait for all, and return their outcomes."""
+        """Run all branches, and return `outcomes`. If a failure has stopped the group, raise that failure.
+
+        Args:
+            make_operation: returns the operation for an index. It is called in the new branch.
+            max_concurrency: how many branches may run at once; None for no limit.
+            progress: counts the branches that have ended.
+
+        Raises:
+            BranchStopped: a group around this one has stopped the calling branch.
+        """
         attempt, branch, position = self._attempt, self._branch, self.position
         if branch.is_stopped and branch.may_clean_up and branch.code:
             raise BranchStopped
         self._slots, self._progress = max_concurrency or self.size, progress
-        recorded, first = attempt.history.recorded, []
-        for number in range(self.size):
+        recorded, start_now = attempt.history.recorded, []
+        for index in range(self.size):
             # A branch that is in the journal has already started: it needs no slot, even if the limit is now lower.
-            if max_concurrency is not None and f"{position}.{number + 1}.1" not in recorded:
-                self._waiting.append(number)
+            if max_concurrency is not None and f"{position}.{index + 1}.1" not in recorded:
+                self._waiting.append(index)
             else:
-                first.append(number)
-        self._begin(first, make, is_replayed=not attempt.cursor.is_over or f"{position}.1.1" in recorded)
+                start_now.append(index)
+        self._begin(start_now, make, is_replayed=not attempt.cursor.is_over or f"{position}.1.1" in recorded)
         self._begin_next(make)
         try:
             await self._join()
         finally:
-            # No more start. Break the reference cycles, so that the outcomes are freed once the code drops them.
+            # Let no more branches start. Also break the reference cycles, so that the outcomes are freed as soon as the
+            # code drops them.
             self._branches.clear()
             self._waiting.clear()
             self._wait = None
+            # The code after the group may use the UUIDs and random numbers that the branches have generated.
             if attempt.caller.generated_values is not None:
                 attempt.caller.generated_values.join(position)
+        # An outer group has stopped some of these branches, so the outcomes are incomplete. Pass the stop on.
         if self._is_interrupted and not self.is_stopped and branch.is_stopped and branch.may_clean_up:
             raise BranchStopped
         if self.failure is not None:
             raise self.failure
         return self.outcomes
 
-    def _spawn(self, number: int, make: _Make) -> None:
-        prefix = f"{self.position}.{number + 1}."
-        self._branches.append(self._attempt.spawn(self._run_branch(number, make), prefix, self._branch, self))
+    def _spawn(self, index: int, make_operation: _Make) -> None:
+        prefix = f"{self.position}.{index + 1}."
+        self._branches.append(self._attempt.spawn(self._run_branch(index, make_operation), prefix, self._branch, self))
 
-    def _begin(self, numbers: list[int], make: _Make, *, is_replayed: bool = False) -> None:
-        if self._attempt.scheduler.pacer is not None or (is_replayed and len(numbers) > FEW):
-            run = copy_context().run
-            self._attempt.scheduler.pace(partial(run, self._spawn, number, make) for number in numbers)
+    def _begin(self, indexes: list[int], make_operation: _Make, *, is_replayed: bool = False) -> None:
+        """Start the branches with these indexes.
+
+        Many replayed branches would block the event loop, so the scheduler's pacer starts them over several iterations.
+        While a pacer is active, all branches go through it, which keeps their order.
+        """
+        if self._attempt.scheduler.pacer is not None or (is_replayed and len(indexes) > FEW):
+            run_in_context = copy_context().run
+            self._attempt.scheduler.pace(
+                partial(run_in_context, self._spawn, index, make_operation) for index in indexes
+            )
         else:
-            for number in numbers:
-                self._spawn(number, make)
+            for index in indexes:
+                self._spawn(index, make_operation)
 
-    def _begin_next(self, make: _Make) -> None:
+    def _begin_next(self, make_operation: _Make) -> None:
+        """Start waiting branches in the free slots. If the group is ending, drop the waiting branches instead."""
         waiting = self._waiting
         if self.is_stopped or self._is_closed or self._attempt.claim.is_over:
             self._left -= len(waiting)
             waiting.clear()
         if waiting:
-            free = len(waiting) - self._left + self._slots
-            self._begin([waiting.popleft() for _ in range(min(len(waiting), free))], make)
+            # The running branches are those that have not ended and are not waiting.
+            free_slots = len(waiting) - self._left + self._slots
+            self._begin([waiting.popleft() for _ in range(min(len(waiting), free_slots))], make_operation)
 
-    async def _run_branch(self, number: int, make: _Make) -> None:
+    async def _run_branch(self, index: int, make_operation: _Make) -> None:
+        """Await one operation as the body of its branch, store its outcome, and stop the group if that is due."""
         attempt = self._attempt
         branch = attempt.scheduler.branch_here()
         assert branch is not None
         try:
             if attempt.claim.is_over:
                 raise Unwind
-            operation = make(number)
+            operation = make_operation(index)
             if not isinstance(operation, ContextOperation) or operation.call_name in _WITH_CODE:
                 self.has_code = self.size > 1
             if hosting.get() is not None and not isinstance(operation, ContextOperation):
-                # It may create its own tasks, like the hosted code around it.
+                # Inside `ctx.host`, a coroutine may create tasks of its own, so it has to be hosted too.
                 operation = ContextOperation(attempt, "ctx.host", host, operation, None)
             if type(operation) is not ContextOperation:
                 branch.run_code(operation)
             has_lost_before = self.is_race and self._has_lost_before(branch)
-            self.outcomes[number] = await operation
+            self.outcomes[index] = await operation
             if self.is_race and not self.is_stopped:
                 if has_lost_before:
                     self._warn_of_new_winner(branch)
-                self.winner = number
+                self.winner = index
                 stop(attempt, self)
         except (BranchStopped, Unwind) as signal:
             self._is_interrupted = True
-            # Release the operations that the code called and never awaited now, while that is not a misuse.
+            # Free the operations that the code has created and never awaited. Freed later, they would be reported as a
+            # missing `await`.
             clear_finished_frames(signal)
-            signal.__traceback__ = None  # breaks a cycle: its frames refer to the wait that refers to it
+            signal.__traceback__ = None  # breaks a cycle between the signal, its frames and the wait
         except (Exception, asyncio.CancelledError, ChapterEnded) as error:  # noqa: BLE001 - the user's code may raise anything
-            self.outcomes[number] = error
+            self.outcomes[index] = error
             self._on_error(branch, error)
         finally:
-            self._on_end(branch, make)
+            self._on_end(branch, make_operation)
 
     def _has_lost_before(self, branch: Branch) -> bool:
-        """Return whether an earlier attempt got past this race without an outcome of that branch."""
-        history, first = self._attempt.history, f"{branch.prefix}1"
-        has_outcome = history.reusable.at(first) or self._attempt.journal.has_outcome(first)
+        """Return whether an earlier attempt continued past this race without an outcome from `branch`."""
+        history, first_position = self._attempt.history, f"{branch.prefix}1"
+        has_outcome = history.reusable.at(first_position) or self._attempt.journal.has_outcome(first_position)
         return bool(history.reusable.at(after(self.position))) and not has_outcome
 
     def _warn_of_new_winner(self, branch: Branch) -> None:
-        if branch.operation.startswith("ctx.wait_for"):  # a sleep leaves no outcome, and other operations lose again
+        """Warn if a request or message wins a race that it lost before the retry."""
+        # A sleep leaves no reusable outcome even if it won, and other operations lose again in a retry.
+        if branch.operation.startswith("ctx.wait_for"):
             text = f"{branch.operation} wins the ctx.first at position {self.position}, which it lost before the retry"
             self._attempt.claim.warn_once(f"{text}; check whether the steps that followed then must be undone")
 
     def _on_error(self, branch: Branch, error: BaseException) -> None:
+        """Handle the exception that has ended a branch. The first that stops the group becomes its `failure`."""
         attempt = self._attempt
         if self._is_closed or attempt.barrier.is_cancel_held_back:
             attempt.cancellation.note_error(error)  # the group raises the run's cancel instead
-        stops = isinstance(error, ChapterEnded) or (self.stops and not isinstance(error, asyncio.CancelledError))
-        if stops and self._is_closed and attempt.cancellation.lets_others_clean_up():
+        should_stop = isinstance(error, ChapterEnded) or (self.stops and not isinstance(error, asyncio.CancelledError))
+        # After the run's cancel, a failure in one branch must not interrupt the cleanup of the others.
+        if should_stop and self._is_closed and attempt.cancellation.lets_others_clean_up():
             return
-        if stops and not self.is_stopped:
+        if should_stop and not self.is_stopped:
             self.failure = error
             stop(attempt, self)
         elif branch.cancelled_at or (branch.code and self.is_stopped):
             self._note_stopped_by(branch, error)
 
-    def _on_end(self, branch: Branch, make: _Make) -> None:
+    def _on_end(self, branch: Branch, make_operation: _Make) -> None:
+        """Count a branch as ended, start the next waiting one, and resume the caller after the last."""
         attempt = self._attempt
+        # If this branch called `ctx.continue_with` but that does not end the chapter, forget the call.
         if (continuing := attempt.cursor.continuing) and not isinstance(self.failure, ChapterEnded):
-            attempt.cursor.set_continuing(at for at in continuing if not at.startswith(branch.prefix))
+            attempt.cursor.set_continuing(position for position in continuing if not position.startswith(branch.prefix))
         self._left -= 1
         if self._progress is not None:
             self._progress.count()
-        self._begin_next(make)
+        self._begin_next(make_operation)
         if self._left == 0 and self._wait is not None:
             if attempt.scheduler.pacer is None:
                 attempt.scheduler.resolve(self._wait)
@@ -171,26 +225,31 @@ class FanOut(BranchGroup):
                 attempt.scheduler.pace([partial(attempt.scheduler.resolve, self._wait)])
 
     def _close(self) -> list[Branch]:
+        """Let no more branches start, and return the started branches, so that a cancel can be passed on to them."""
         self._is_closed = True
         return self._branches
 
     async def _join(self) -> None:
-        cancelled: BaseException | None = None
+        """Wait until all branches have ended, even after a cancel. Then raise that cancel, if there was one."""
+        cancel: BaseException | None = None
         while self._left:
             self._wait = Join(self._close)
             try:
                 await self._attempt.scheduler.wait_on(self._branch, self._wait)
             except asyncio.CancelledError as error:
-                cancelled = error
-                for other in self._close() if self._wait.cancelled() else ():  # by `asyncio.timeout` or its like
+                cancel = error
+                # The scheduler passes its own cancels on to the branches. A cancel from asyncio, such as that of
+                # `asyncio.timeout`, cancels only the wait, and has to be passed on here.
+                for other in self._close() if self._wait.cancelled() else ():
                     self._attempt.scheduler.cancel_branch(other)
-        if cancelled is not None:
-            raise cancelled
+        if cancel is not None:
+            raise cancel
 
     def _note_stopped_by(self, branch: Branch, error: BaseException) -> None:
-        """Handle the error with which the code of a stopped branch ends. Its group does not raise it."""
+        """Handle the error with which the code of a stopped branch ends. The group does not raise that error."""
         self._is_interrupted = True
-        clear_finished_frames(error)  # as for `BranchStopped`
+        clear_finished_frames(error)  # frees unawaited operations, as in `_run_branch`
+        # Attach this branch's failed operations to the group's failure, so that a retry repeats them too.
         if self.failure is not None and not self.is_race:
             vars(self.failure).setdefault(BESIDE, []).extend(causes_of(error, {id(self.failure)}))
         if branch.cancelled_at and isinstance(error, Exception):
@@ -198,7 +257,7 @@ class FanOut(BranchGroup):
 
 
 class Map(FanOut):
-    """The group of a `ctx.map`. `order` has the index of the item for each branch."""
+    """The group of a `ctx.map`. `order` has the index of each branch's item, which differs only for a set."""
 
     is_map = True
 
@@ -208,7 +267,7 @@ class Map(FanOut):
 
 
 class FinishingMap(Map):
-    """The group of a `ctx.map(..., finish=True)`, whose error describes its failed items."""
+    """The group of a `ctx.map(..., finish=True)`, which runs every item and then reports all failures together."""
 
     def _on_error(self, branch: Branch, error: BaseException) -> None:
         if isinstance(error, ChildFailedError) and error._cancel_reason:
@@ -218,31 +277,41 @@ class FinishingMap(Map):
 
 
 def check_size(size: int) -> None:
+    """Raise `LimitExceededError` if a group would have more branches than the limit allows."""
     limit = limits.BRANCHES_PER_GATHER
     if size > limit:
         raise LimitExceededError("branches of ctx.gather or ctx.map", size, "BRANCHES_PER_GATHER", limit)
 
 
 def check_finished(run_id: str, mapped: Callable[..., Any], items: Sequence[Any], outcomes: list[Any]) -> list[Any]:
-    """Return the outcomes of a `ctx.map(..., finish=True)`, if none is a failure.
+    """Return the outcomes of a `ctx.map(..., finish=True)` if none of them is a failure.
+
+    Args:
+        run_id: the id of the run, for the error.
+        mapped: the step, task or workflow that was called for each item.
+        items: the items of the map.
+        outcomes: the result or the exception for each item, in the same order.
 
     Raises:
-        PartialFailureError: with the failures as its cause.
+        PartialFailureError: an item has failed. Its cause is an exception group with the first failures.
     """
-    failures = [(index, one) for index, one in enumerate(outcomes) if isinstance(one, Exception)]
+    failures = [(index, outcome) for index, outcome in enumerate(outcomes) if isinstance(outcome, Exception)]
     if not failures:
         return outcomes
-    summaries = tuple((index, item_repr(mapped, items[index], one), _summary(one)) for index, one in failures)
+    summaries = tuple(
+        (index, item_repr(mapped, items[index], failure), _summary(failure)) for index, failure in failures
+    )
     error = PartialFailureError(run_id, len(items), summaries)
     error.results = outcomes
-    error.__osp_terminal__ = all(is_terminal(one) for _, one in failures)  # type: ignore[attr-defined]
-    shown = [one for _, one in failures[:_FAILURES_SHOWN]]
+    error.__osp_terminal__ = all(is_terminal(failure) for _, failure in failures)  # type: ignore[attr-defined]
+    shown = [failure for _, failure in failures[:_FAILURES_SHOWN]]
     cause = ExceptionGroup(f"{len(shown)} of the {len(failures)} failures", shown)
     note_items(error, failed_items_of(cause))
     raise error from cause
 
 
 def _summary(error: Exception) -> str:
+    """Return a short description of an item's failure, for `PartialFailureError`."""
     if isinstance(error, ChildFailedError) and error._cancel_reason and not error.error_type:
         return f"cancelled: {error._cancel_reason}"
     if isinstance(error, StepFailedError | ChildFailedError):

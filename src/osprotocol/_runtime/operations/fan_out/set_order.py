@@ -1,4 +1,9 @@
-"""The order in which `ctx.map` journals the items of a set, whose own order differs from process to process."""
+"""Assigns the items of a set to the branches of a `ctx.map`, in the same way in every pass.
+
+A set's iteration order differs from process to process. If `ctx.map` used that order, a replay would compare each item
+with the record of another. So an item that is already in the journal gets the branch of its record, and the other items
+are sorted by the digests of their calls.
+"""
 
 from __future__ import annotations
 
@@ -20,12 +25,12 @@ from osprotocol.workflow import step_definition
 
 
 class _Item(NamedTuple):
-    """The call that an item leads to.
+    """The call that `ctx.map` makes for one item.
 
     Attributes:
-        digests: those that a record of it may have, the current form first.
-        match_result: compares it with any other record.
-        is_visible: an item that looks the same would behave the same.
+        digests: the digests that a record of this call may have: the current form, then those of earlier releases.
+        match_result: compares the call with a record that has none of these digests.
+        is_visible: whether the digest covers the whole item, so that items with equal digests are interchangeable.
     """
 
     digests: tuple[str, ...]
@@ -34,80 +39,104 @@ class _Item(NamedTuple):
 
 
 def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], values: list[Any]) -> list[int]:
-    """Return the index of the item for each branch of the map at a position.
+    """Return, for each branch of a map over a set, the index of its item in `values`.
 
-    An item that is in the journal keeps its branch. The others follow in the order of their digests.
+    Args:
+        attempt: the attempt whose journal may have records of the map.
+        position: the position of the map.
+        fn: the step, task or workflow that is called for each item.
+        values: the items of the set, in this process's order.
 
     Raises:
-        InvalidOptionError: two items cannot be distinguished.
-        Unwind: a record matches two items equally well; a person is asked.
+        InvalidOptionError: two items have the same digest, but may differ in what the digest does not cover.
+        Unwind: a record matches several items equally well, so the run has stopped with a mismatch.
     """
     item_of = _child_item if starts_runs(fn) else _step_item
     items = [item_of(attempt, fn, value) for value in values]
-    hidden = [item.digests[0] for item in items if not item.is_visible]
-    if len(set(hidden)) < len(hidden) and not attempt.history.has_passed(position):
+    opaque_digests = [item.digests[0] for item in items if not item.is_visible]
+    # A map that is already in the journal is not rejected, so that its run can continue.
+    if len(set(opaque_digests)) < len(opaque_digests) and not attempt.history.has_passed(position):
         raise InvalidOptionError("ctx.map", "cannot put a set in order whose objects look the same; pass a list")
+    # An ordered set of the indexes of the items that have no branch yet, sorted by digest.
     remaining = dict.fromkeys(sorted(range(len(items)), key=lambda index: items[index].digests[0]))
     indexes_by_digest: dict[str | None, list[int]] = {}
     for index in remaining:
         for digest in dict.fromkeys(items[index].digests):
             indexes_by_digest.setdefault(digest, []).append(index)
-    order: dict[int, int] = {}
-    unmatched = {}
-    for number in range(len(items)):
-        if (recorded := attempt.history.recorded.get(f"{position}.{number + 1}.1")) is not None:
-            same = [index for index in indexes_by_digest.get(recorded.digest, ()) if index in remaining]
-            if same:
-                order[number] = number if number in same else same[0]
-                del remaining[order[number]]
+    index_by_branch: dict[int, int] = {}
+    unmatched_by_branch = {}
+    # First, give each recorded branch an item with the same digest.
+    for branch_index in range(len(items)):
+        if (recorded := attempt.history.recorded.get(f"{position}.{branch_index + 1}.1")) is not None:
+            candidates = [index for index in indexes_by_digest.get(recorded.digest, ()) if index in remaining]
+            if candidates:
+                index_by_branch[branch_index] = branch_index if branch_index in candidates else candidates[0]
+                del remaining[index_by_branch[branch_index]]
             else:
-                unmatched[number] = recorded
-    for number, recorded in unmatched.items():
-        closest = _closest(attempt, recorded, {index: items[index] for index in remaining}, number)
+                unmatched_by_branch[branch_index] = recorded
+    # Then give each other recorded branch the most similar of the remaining items.
+    for branch_index, recorded in unmatched_by_branch.items():
+        closest = _closest(attempt, recorded, {index: items[index] for index in remaining}, branch_index)
         if closest is not None:
-            order[number] = closest
+            index_by_branch[branch_index] = closest
             del remaining[closest]
-    rest = iter(remaining)
-    return [order[number] if number in order else next(rest) for number in range(len(items))]
+    unassigned = iter(remaining)
+    return [
+        index_by_branch[branch_index] if branch_index in index_by_branch else next(unassigned)
+        for branch_index in range(len(items))
+    ]
 
 
-def _closest(attempt: Attempt, recorded: Recorded, items: dict[int, _Item], number: int) -> int | None:
-    """Return the item that best matches a record, although types or attributes have changed; None if none matches."""
-    match_result = {index: item.match_result(recorded) for index, item in items.items()}
-    highest = max(match_result.values())
-    best = [index for index in items if match_result[index] is highest]
+def _closest(attempt: Attempt, recorded: Recorded, item_by_index: dict[int, _Item], branch_index: int) -> int | None:
+    """Return the index of the item that best matches a record whose digest no item has; None if none matches.
+
+    The digest differs if, for example, a deploy has changed the items' types or attributes.
+
+    Raises:
+        Unwind: several items match equally well, so the run has stopped with a mismatch.
+    """
+    result_by_index = {index: item.match_result(recorded) for index, item in item_by_index.items()}
+    highest = max(result_by_index.values())
+    best_indexes = [index for index in item_by_index if result_by_index[index] is highest]
     if highest is MatchResult.OTHER:
         return None
-    if len(best) == 1:
-        return best[0]
-    if number in best and recorded.has_old_digest:
-        return number  # an earlier release, which used the set's own order
+    if len(best_indexes) == 1:
+        return best_indexes[0]
+    if branch_index in best_indexes and recorded.has_old_digest:
+        return branch_index  # the release that wrote the record used the set's own order
     text = f"At position {recorded.position}, the journal does not tell which item of a set it has; map over a list"
     attempt.stop_for_mismatch(Difference(recorded.position, recorded.description, "one of several objects", text, {}))
     raise Unwind
 
 
 def _step_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
+    """Describe the call of the step `fn` with one item."""
     function, args, kwargs = unpacked(fn, (value,), {})
     identity = attempt.caller.identify(step_definition(function), Arguments(args, kwargs))
     arguments = identity.arguments
 
     def match_result(recorded: Recorded) -> MatchResult:
-        fits = recorded.digest is None or arguments.differing(recorded.fingerprint) is None
-        return max(MatchResult.CHANGED, identity.match_result(recorded, in_place=True)) if fits else MatchResult.OTHER
+        has_same_arguments = recorded.digest is None or arguments.differing(recorded.fingerprint) is None
+        return (
+            max(MatchResult.CHANGED, identity.match_result(recorded, in_place=True))
+            if has_same_arguments
+            else MatchResult.OTHER
+        )
 
-    old = arguments.old_digests if attempt.history.recorded else ()
-    old_with_parts = (format_fingerprint(Fingerprint(digest, identity.fingerprint.parts)) for digest in old)
-    return _Item((identity.digest, *old, *old_with_parts), match_result, identity.is_visible)
+    old_digests = arguments.old_digests if attempt.history.recorded else ()
+    old_with_parts = (format_fingerprint(Fingerprint(digest, identity.fingerprint.parts)) for digest in old_digests)
+    return _Item((identity.digest, *old_digests, *old_with_parts), match_result, identity.is_visible)
 
 
 def _child_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
+    """Describe the child run of the workflow or task `fn` with one item."""
     workflow, args, kwargs = workflow_call(fn, (value,), {})
     try:
-        data = workflow.parameters.dump_with_losses(args, kwargs)[0]  # its branch reports them
-    except InvalidValueError:  # its branch fails with this error
+        data = workflow.parameters.dump_with_losses(args, kwargs)[0]  # the item's branch reports the losses
+    except InvalidValueError:  # the item's branch fails with this error later
         return _Item((arguments_digest((value,), {}),), lambda _: MatchResult.OTHER)
     digests = child_digest(workflow, data), old_child_digest(data), first_release.child_digest(without_metadata(data))
     return _Item(
-        digests, lambda one: MatchResult.SAME if has_input(attempt, one, workflow, data) else MatchResult.OTHER
+        digests,
+        lambda recorded: MatchResult.SAME if has_input(attempt, recorded, workflow, data) else MatchResult.OTHER,
     )

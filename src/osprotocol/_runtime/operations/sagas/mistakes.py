@@ -69,8 +69,7 @@ class Closures:
 
     def __init__(self) -> None:
         self._last: dict[tuple[CodeType, str], _Capture] = {}
-        """By function code and variable name, what the latest undo captured: its outermost block's position, the cell,
-        and the value in the cell."""
+        """The latest capture of each variable, by the undo's function code and the variable's name."""
 
     def warning_for(self, fn: Callable[..., Any], block: Block) -> str | None:
         """Remember what `fn` captures, and return a warning if an earlier undo shares a variable that has changed.

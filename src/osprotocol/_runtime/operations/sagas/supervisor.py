@@ -125,6 +125,8 @@ class Supervisor:
         """Forget a block that has completed or rolled back."""
         del self._blocks[block.position]
         if self._halted_by is None:
+            # Only without a halt: halted code may still reach the end of its block, and must then find this rollback
+            # instead of starting another.
             self._rollbacks.pop(block.position, None)
         if block.outer is not None:
             block.outer.inner.remove(block.position)
@@ -209,6 +211,13 @@ class Supervisor:
         self.roll_back(block, "error")
 
     def advance(self) -> bool:
+        """Do the saga work that is due: store the phase, enforce the cleanup time, and advance the rollbacks.
+
+        `Attempt.pump` calls this after the replay, whenever all branches are suspended.
+
+        Returns:
+            Whether a branch was started or resumed, or the attempt has ended. The caller then delivers nothing.
+        """
         self._store_phase()
         with suppress(Unwind):  # the run was stopped meanwhile
             if self._attempt.claim.state.cancel == "cancelling":
@@ -217,6 +226,10 @@ class Supervisor:
         return True
 
     def _advance_halt(self) -> bool:
+        """After a halt, start the missing rollbacks, or end the attempt if no block is open.
+
+        Return whether either has happened.
+        """
         attempt = self._attempt
         # Deliver the queued outcomes first, as a replay would. The code may register further undos when it gets them.
         if self._halted_by is None or attempt.scheduler.deliveries:

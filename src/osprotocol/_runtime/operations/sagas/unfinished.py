@@ -74,6 +74,7 @@ class UnfinishedWork:
                 yield Work(fields["step"], event.name or "", f"step {fields['step']!r}")
 
     def _is_alive(self, worker_key: int) -> bool:
+        """Return whether a worker is alive. The threads of a dead worker have ended with its process."""
         attempt = self._attempt
         if worker_key == attempt.worker.key:
             return True
