@@ -1,4 +1,11 @@
-"""The table of receipts, and what a step's transaction does with it through any database library."""
+"""The table of receipts, and the SQL that a transactional step runs on it with any database library.
+
+A step with ``transaction=`` commits to the application's database, and the journal may be in another. After a crash
+between the two commits, the step would write its rows again. So its transaction also writes a *receipt*, a row with the
+step's result, and a later try that finds the receipt returns that result instead.
+
+Within one transaction, call `Receipt.claim`, then the step's function, and then `Receipt.complete`.
+"""
 
 from __future__ import annotations
 
@@ -14,26 +21,31 @@ CREATE: Final = """CREATE TABLE IF NOT EXISTS osp_receipts (
 )"""
 _INSERT: Final = "INSERT INTO osp_receipts (key) VALUES (:key) ON CONFLICT DO NOTHING RETURNING key"
 _REWRITE: Final = "UPDATE osp_receipts SET result = result WHERE key = :key RETURNING result"
-"""A visible receipt may not be replicated yet, and only a commit that has written waits for the standby."""
+"""Reads a receipt's result with an update that changes nothing.
+
+A visible receipt may not be replicated yet, and only a commit that has written something waits for the standby.
+"""
 _UPDATE: Final = "UPDATE osp_receipts SET result = :result WHERE key = :key RETURNING key"
 _UNDEFINED_TABLE: Final = "42P01"
+"""PostgreSQL's SQLSTATE for a table that does not exist."""
 
 Execute = Callable[[str, dict[str, str]], list[Any]]
 """Executes SQL with ``:name`` parameters in the step's transaction, and returns its rows."""
 
 
 class MissingTableError(Exception):
-    """The table does not exist yet. The transaction must be rolled back before it is created."""
+    """The table of receipts does not exist yet. Roll the transaction back before creating it."""
 
 
 class Receipt(NamedTuple):
     """The receipt of one call of a step.
 
     Attributes:
-        key: the same for all tries of the call.
-        step: its name, for errors.
-        load: returns the result that a receipt has.
-        dump: returns a result as the receipt stores it, and as it comes back. Raises if the step must not commit.
+        key: the primary key of the row, which is the same for all tries of the call.
+        step: the name of the step, for error messages.
+        load: converts the stored text to the step's result.
+        dump: returns the text to store for a result, and the result as it will be read back. It raises if the step must
+            not commit, for example after a timeout.
     """
 
     key: str
@@ -42,13 +54,15 @@ class Receipt(NamedTuple):
     dump: Callable[[Any], tuple[str, Any]]
 
     def claim(self, execute: Execute) -> str | None:
-        """Insert the receipt, or return the stored result if an earlier try has committed.
+        """Insert the receipt and return None, or return the stored result if an earlier try has committed.
 
-        This comes before the function, because the row is also the lock: a try that overlaps this one waits here.
+        Call this before the step's function, because the row is also a lock: an overlapping try waits here until the
+        other transaction has ended.
 
         Raises:
             MissingTableError: the table does not exist.
-            WorkflowDefinitionError: an earlier try committed before its end.
+            WorkflowDefinitionError: an earlier try committed in the middle of its function, so the receipt has no
+                result.
         """
         try:
             if execute(_INSERT, {"key": self.key}):
@@ -64,10 +78,10 @@ class Receipt(NamedTuple):
         return str(result)
 
     def complete(self, execute: Execute, value: Any) -> Any:
-        """Store the function's result in the receipt, and return it as it will come back from there.
+        """Store the function's result in the receipt, and return the result as it will be read back.
 
         Raises:
-            WorkflowDefinitionError: the function has rolled the receipt back.
+            WorkflowDefinitionError: the function has rolled back the transaction, so the receipt is gone.
         """
         text, result = self.dump(value)
         if not execute(_UPDATE, {"key": self.key, "result": text}):
@@ -75,18 +89,21 @@ class Receipt(NamedTuple):
         return result
 
     def misuse(self, problem: str) -> WorkflowDefinitionError:
-        """Return an error that no retry would repair."""
+        """Return the error for a step that has misused its transaction. Such a step is not retried."""
         return WorkflowDefinitionError(f"step {self.step!r}", problem)
 
     def cannot_create(self, error: Exception | None) -> RuntimeError:
         """Return the error for a table that is still missing after we tried to create it."""
+        # SQLAlchemy keeps the driver's own error in `orig`.
         cause = str(getattr(error, "orig", error)).partition("\n")[0]
         statement = " ".join(CREATE.split())
         return RuntimeError(f"cannot create the table osp_receipts: {cause}; create it yourself: {statement}")
 
 
 def _is_missing_table(error: BaseException | None) -> bool:
+    """Return whether an error or one of its causes says that the table is missing, on PostgreSQL or SQLite."""
     while error is not None:
+        # psycopg 3 calls the code `sqlstate`, and psycopg2 calls it `pgcode`.
         state = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
         if state == _UNDEFINED_TABLE or "no such table: osp_receipts" in str(error):
             return True

@@ -1,4 +1,8 @@
-"""A step's transaction in a Django database."""
+"""Runs a step with ``transaction="alias"`` in a transaction of that Django database.
+
+The transaction also writes a *receipt*, a row with the step's result (`table.py`). A later try that finds the receipt
+returns its result without calling the function, so the step's rows are committed only once.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ from osprotocol.errors import InvalidOptionError
 
 
 def connection_of(step: str, alias: str) -> Any:
-    """Return this thread's connection for an alias, without connecting.
+    """Return this thread's connection for a database alias, without connecting. `step` is the step's name, for errors.
 
     Raises:
         InvalidOptionError: Django is not set up, or the database is unknown or not supported.
@@ -31,18 +35,24 @@ def connection_of(step: str, alias: str) -> Any:
 
 
 def call(alias: str, receipt: Receipt, function: Callable[[Any], Any]) -> Any:
-    """Call the function with the connection in ``atomic()``, unless its receipt exists. Return its result."""
+    """Call `function` with the connection inside ``atomic()``, and return its result.
+
+    If an earlier try has committed, return the result in its receipt instead. The table of receipts is created on first
+    use.
+    """
     connection = connection_of(receipt.step, alias)
     from django.db import DatabaseError, transaction
 
-    execute, failure = partial(_execute, connection), None
+    execute, creation_failure = partial(_execute, connection), None
+    # If the table is missing, create it and try once more. The function has not been called at that point.
     for is_first in (True, False):
         try:
             with transaction.atomic(alias):
-                stored = receipt.claim(execute)
-                if stored is not None:
-                    return receipt.load(stored)
+                stored_result = receipt.claim(execute)
+                if stored_result is not None:
+                    return receipt.load(stored_result)
                 value = function(connection)
+                # The function has caught a database error, so `atomic()` would roll its rows back without raising.
                 if connection.needs_rollback:
                     raise receipt.misuse(
                         "it returned although its transaction can only be rolled back; "
@@ -55,11 +65,12 @@ def call(alias: str, receipt: Receipt, function: Callable[[Any], Any]) -> Any:
                     with transaction.atomic(alias), connection.cursor() as cursor:
                         cursor.execute(CREATE)
                 except DatabaseError as error:  # another step may have created it at the same time
-                    failure = error
-    raise receipt.cannot_create(failure) from failure
+                    creation_failure = error
+    raise receipt.cannot_create(creation_failure) from creation_failure
 
 
 def _execute(connection: Any, sql: str, parameters: dict[str, str]) -> list[Any]:
+    """Execute SQL and return its rows, converting ``:name`` parameters to Django's ``%(name)s``."""
     with connection.cursor() as cursor:
         cursor.execute(re.sub(r":(\w+)", r"%(\1)s", sql), parameters)
         return list(cursor.fetchall())

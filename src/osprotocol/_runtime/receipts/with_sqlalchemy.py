@@ -1,4 +1,10 @@
-"""A step's transaction in a SQLAlchemy session. An async session runs the same code through ``run_sync``."""
+"""Runs a step with ``transaction=sessionmaker`` in the transaction of a new SQLAlchemy session.
+
+The transaction also writes a *receipt*, a row with the step's result (`table.py`). A later try that finds the receipt
+returns its result without calling the function, so the step's rows are committed only once. That requires a single real
+transaction, so autocommit and commits by the step itself are rejected. An async session runs the same code through
+``run_sync``.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +23,11 @@ from osprotocol.errors import InvalidOptionError
 
 
 def new_session(step: str, factory: Callable[[], Any], *, is_async: bool) -> Any:
-    """Return a new session, without connecting.
+    """Return a new session from `factory`, without connecting. `step` is the step's name, for errors.
 
     Raises:
-        InvalidOptionError: it is of the wrong kind, has no database, or has one without the transactions that we need.
+        InvalidOptionError: the session is sync for an async step or the reverse, has no engine, or its database is
+            unsupported or set to autocommit.
     """
     session = factory()
     check_session_class(step, type(session), is_async=is_async)
@@ -36,11 +43,15 @@ def new_session(step: str, factory: Callable[[], Any], *, is_async: bool) -> Any
 
 
 def _is_set_to_autocommit(bind: Engine | Connection) -> bool:
-    """Return what the options say. `_check_isolation` asks the driver, which needs a connection."""
-    if bind.dialect.name == "sqlite" and bind.dispatch.begin:  # the application may send BEGIN itself
+    """Return whether SQLAlchemy's options ask for autocommit.
+
+    This needs no connection. `_check_isolation` asks the driver later, once there is one.
+    """
+    # With a listener for the `begin` event, the application may send BEGIN itself.
+    if bind.dialect.name == "sqlite" and bind.dispatch.begin:
         return False
-    of_create_engine = getattr(bind.dialect, "_on_connect_isolation_level", None)
-    return str(bind.get_execution_options().get("isolation_level", of_create_engine)).upper() == "AUTOCOMMIT"
+    engine_isolation_level = getattr(bind.dialect, "_on_connect_isolation_level", None)
+    return str(bind.get_execution_options().get("isolation_level", engine_isolation_level)).upper() == "AUTOCOMMIT"
 
 
 def _has_no_transactions(step: str) -> InvalidOptionError:
@@ -48,31 +59,39 @@ def _has_no_transactions(step: str) -> InvalidOptionError:
 
 
 def call(factory: Callable[[], Any], receipt: Receipt, function: Callable[[Any], Any]) -> Any:
-    """Call the function with a session and commit, unless its receipt exists. Return its result."""
+    """Call `function` with a new session, commit, and return its result.
+
+    If an earlier try has committed, return the result in its receipt instead.
+    """
     with new_session(receipt.step, factory, is_async=False) as session:
-        stored = _claim(session, receipt)
-        if stored is not None:
+        stored_result = _claim(session, receipt)
+        if stored_result is not None:
+            # This commit waits until the earlier try's receipt has been replicated.
             session.commit()
-            return receipt.load(stored)
+            return receipt.load(stored_result)
         with _without_commits(session, receipt):
             value = function(session)
         return _commit(session, receipt, value)
 
 
 async def call_async(factory: Callable[[], Any], receipt: Receipt, function: Callable[[Any], Awaitable[Any]]) -> Any:
-    """As `call`, with an async session."""
+    """Do the same as `call` with an async session and an async function."""
     async with new_session(receipt.step, factory, is_async=True) as session:
-        stored = await session.run_sync(_claim, receipt)
-        if stored is not None:
+        stored_result = await session.run_sync(_claim, receipt)
+        if stored_result is not None:
             await session.commit()
-            return receipt.load(stored)
+            return receipt.load(stored_result)
         with _without_commits(session.sync_session, receipt):
             value = await function(session)
         return await session.run_sync(_commit, receipt, value)
 
 
 def _claim(session: Session, receipt: Receipt) -> str | None:
-    failure = None
+    """Insert the receipt and return None, or return the stored result of an earlier try.
+
+    If the table of receipts is missing, create it and try once more.
+    """
+    creation_failure = None
     for is_first in (True, False):
         _check_isolation(session.connection(), receipt)
         try:
@@ -85,11 +104,12 @@ def _claim(session: Session, receipt: Receipt) -> str | None:
                 session.commit()
             except DBAPIError as error:  # another step may have created it at the same time
                 session.rollback()
-                failure = error
-    raise receipt.cannot_create(failure) from failure
+                creation_failure = error
+    raise receipt.cannot_create(creation_failure) from creation_failure
 
 
 def _check_isolation(connection: Connection, receipt: Receipt) -> None:
+    """Raise `InvalidOptionError` if the driver's connection would commit each statement on its own."""
     driver = connection.connection.dbapi_connection
     is_autocommit = getattr(driver, "autocommit", None) is True
     if connection.dialect.name == "sqlite":
@@ -111,7 +131,8 @@ def _without_commits(session: Session, receipt: Receipt) -> Iterator[None]:
             raise receipt.misuse(problem)
 
     def reject_on_connection(_: Connection) -> None:
-        connection.connection.rollback()  # after a failed commit, SQLAlchemy would return it to the pool as it is
+        # After a failed commit, SQLAlchemy would return the connection to the pool with its transaction still open.
+        connection.connection.rollback()
         raise receipt.misuse(problem)
 
     event.listen(session, "before_commit", reject)
@@ -124,6 +145,8 @@ def _without_commits(session: Session, receipt: Receipt) -> Iterator[None]:
 
 
 def _commit(session: Session, receipt: Receipt, value: Any) -> Any:
+    """Store the function's result in the receipt, commit, and return the result as it will be read back."""
+    # Flush first, so that the result includes what the database generates, such as primary keys.
     session.flush()
     result = receipt.complete(partial(_execute, session), value)
     session.commit()
