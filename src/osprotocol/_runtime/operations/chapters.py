@@ -1,4 +1,9 @@
-"""Ends a chapter of a run."""
+"""Implements `ctx.continue_with`, which ends the current chapter of a run.
+
+A chapter is a part of a run with its own input and an empty history, like Temporal's continue-as-new. It keeps the
+journal of a long run short. This module records the call and raises `ChapterEnded` to leave the workflow's function.
+The worker then starts the next chapter (`_engine/worker/completer.py`).
+"""
 
 from __future__ import annotations
 
@@ -18,11 +23,11 @@ _NAME = "continue_with"
 
 
 async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], kwargs: dict[str, Any]) -> NoReturn:
-    """End the chapter at the next position of a branch.
+    """End the chapter at the branch's next position. `args` and `kwargs` are the input of the next chapter.
 
     Raises:
         InvalidValueError: the arguments do not fit the workflow's parameters.
-        InvalidOptionError: it is inside a block of `ctx.saga`.
+        InvalidOptionError: the call is inside a block of `ctx.saga`.
         ChapterEnded: in every other case.
     """
     if attempt.sagas is not None and attempt.sagas.is_in_block(branch.position):
@@ -31,13 +36,16 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
     attempt.write_buffer.require_format_of(data)
     position = branch.next_position()
     is_new = check_recorded(attempt, position, OperationCall("value", _NAME)) is None
-    await pass_rejections(attempt, branch, "its next chapter", is_new=is_new)  # which would not know of them
+    # Settle rejected approvals that the code has ignored now, because the next chapter would not know of them.
+    await pass_rejections(attempt, branch, "its next chapter", is_new=is_new)
     if is_new and losses:  # only for a new call: an earlier release may have accepted a recorded one
         report_losses(attempt, attempt.claim.workflow.parameters.what, list(losses), is_input=True)
+    # The next chapter's input is fixed now, so whatever other branches change from here on is lost.
     if not branch.is_stopped:
         attempt.cursor.set_continuing((*attempt.cursor.continuing, position))
     if is_new:
-        # An earlier cancel is delivered here. The record keeps a replay from waiting for a later one.
+        # A cancel that has already arrived is delivered at this boundary. Once the call is recorded, a replay skips the
+        # boundary, so that a later cancel is not delivered here.
         await attempt.pass_boundary(branch, durable=False)
         attempt.journal.record(c.Entry("value.recorded", position, _NAME))
     raise ChapterEnded(data)

@@ -1,4 +1,13 @@
-"""The `Context` that the embedded engine passes to workflow code."""
+"""The `ctx` that the embedded engine passes to workflow code, and `execute`, which calls that code.
+
+The public class `Context` in `osprotocol/context.py` documents each method. Most methods here only check their
+arguments and return a `ContextOperation`, which starts when it is awaited. Its *body* is a coroutine function that
+receives the attempt and the calling branch, takes the branch's next position, and replays or performs the operation.
+Short bodies are in this file, and the others in the modules beside it.
+
+*Generated values* are the results of `ctx.now()`, `ctx.uuid()` and `ctx.random()`. Times are recorded. The other two
+derive from the run's seed, and need no record.
+"""
 
 from __future__ import annotations
 
@@ -60,12 +69,14 @@ from osprotocol.workflow import OwnCode, Workflow, running
 
 
 class EmbeddedContext(Context):
-    """The context of a run's own code, backed by an `Attempt`.
+    """The context of a run's workflow code, backed by an `Attempt`.
 
-    Parameters that `Context` lacks are old forms. A wrapper for them would cost a call and hide the caller's frame.
+    Parameters that `Context` lacks support the call forms of earlier releases. They are handled inline, because a
+    wrapper would cost a call and hide the caller's frame. For the same reason, each public method has to create its
+    `ContextOperation` itself: the operation finds the user's line two frames up.
     """
 
-    _frozen_now: FrozenNowCheck | None = None  # until the code calls `now`
+    _frozen_now: FrozenNowCheck | None = None  # created when the code first calls `now`
 
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
@@ -73,15 +84,19 @@ class EmbeddedContext(Context):
 
     @property
     def _labels(self) -> str:
+        """The stored text of the run's labels."""
         return self._attempt.claim.state.labels
 
     @property
     def _starters(self) -> tuple[str, ...]:
+        """The people who count as having started the run."""
         return parse_policy(self._attempt.claim.state.policy).starters
 
     @property
     def id(self) -> str:
         attempt = self._attempt
+        # A retry or fork has a new id, which can change the arguments of steps. Matching has to know that the code has
+        # read it.
         if attempt.claim.state.is_copied and not attempt.caller.has_read_new_id:
             attempt.caller.note_new_id()
             warn_of_new_id(attempt)
@@ -119,13 +134,15 @@ class EmbeddedContext(Context):
         return ContextOperation(self._attempt, "ctx.sleep", self._sleep, duration)
 
     def _note_wait(self) -> None:
+        """Note that the code is about to wait, for the warning about a frozen `ctx.now()`."""
         if self._frozen_now is not None:
             self._frozen_now.note_wait()
 
     async def _sleep(self, attempt: Attempt, branch: Branch, duration: float | timedelta) -> None:
-        length = duration_ms(max(given_span(duration, "ctx.sleep"), timedelta()), "ctx.sleep") or 0
+        """Replay a finished sleep, resume a started sleep, or start a new one. A negative duration counts as zero."""
+        length_ms = duration_ms(max(given_span(duration, "ctx.sleep"), timedelta()), "ctx.sleep") or 0
         position = branch.next_position()
-        call = OperationCall("sleep", "sleep", str(length))
+        call = OperationCall("sleep", "sleep", str(length_ms))
         recorded = check_recorded(attempt, position, call)  # a sleep that has started keeps its end time
         if recorded is not None and recorded.completed is not None:
             if not attempt.journal.replayed(branch, position):
@@ -135,16 +152,19 @@ class EmbeddedContext(Context):
             return
         await attempt.pass_boundary(branch, durable=False)
         if recorded is not None and recorded.begun is not None:
-            begun = decode(recorded.begun.value)
-            until, paused, event = begun["until"], begun["paused"], recorded.begun.number
+            started = decode(recorded.begun.value)
+            ends_at, paused_us, event_number = started["until"], started["paused"], recorded.begun.number
         else:
-            until = (branch.ready_since or attempt.worker.clock.now()) + length * US_PER_MS
-            paused, event = attempt.claim.state.paused_us, attempt.claim.seen + 1
-            value = encode({"until": until, "paused": paused})
-            attempt.journal.record(c.Entry("sleep.started", position, "sleep", str(length), None, value))
+            # In a `ctx.first`, a sleep that directly follows a wait counts from the end of that wait, so that a late
+            # worker does not change the winner.
+            ends_at = (branch.ready_since or attempt.worker.clock.now()) + length_ms * US_PER_MS
+            # Record how long the run has been paused so far, because only later pauses postpone the end.
+            paused_us, event_number = attempt.claim.state.paused_us, attempt.claim.seen + 1
+            value = encode({"until": ends_at, "paused": paused_us})
+            attempt.journal.record(c.Entry("sleep.started", position, "sleep", str(length_ms), None, value))
         wait = Wait()
-        ended = c.Entry("sleep.completed", position, "sleep", str(length))
-        attempt.outcome_queue.add_timer(until, paused, event, branch, wait, ended)
+        completed_entry = c.Entry("sleep.completed", position, "sleep", str(length_ms))
+        attempt.outcome_queue.add_timer(ends_at, paused_us, event_number, branch, wait, completed_entry)
         await attempt.scheduler.outcome(branch, position, wait)
 
     # ---------------------------------------------------------------- gather
@@ -163,7 +183,7 @@ class EmbeddedContext(Context):
             group = FanOut(attempt, branch, len(operations), stops=not return_exceptions)
             return tuple(await group.run(operations.__getitem__))
         finally:
-            discard(operations)  # a run that unwinds does not start the rest
+            discard(operations)  # close the operations that never started, as when the run is unloaded
 
     def first(self, *operations: Coroutine[Any, Any, Any]) -> ContextOperation:
         return ContextOperation(self._attempt, "ctx.first", self._first, *operations)
@@ -204,27 +224,30 @@ class EmbeddedContext(Context):
         return_exceptions: bool,
         finish: bool,
     ) -> list[Any]:
+        """Call `fn` for each item in a branch of its own, and return the outcomes in the order of the items."""
         if max_concurrency is not None and max_concurrency < 1:
             raise InvalidOptionError("ctx.map max_concurrency", f"must be at least 1, not {max_concurrency}")
 
         values = list(islice(items, limits.BRANCHES_PER_GATHER + 1))  # the iterable may be infinite
         check_size(len(items) if isinstance(items, list | tuple | set | frozenset) else len(values))
+        # `order` has the index of each branch's item. A set needs an order that is the same in every process.
         order: Sequence[int] = range(len(values))
         if isinstance(items, set | frozenset):
             order = journal_order(attempt, f"{branch.prefix}{branch.count + 1}", fn, values)
 
-        if advice := advice_to_bind(fn):  # the errors may end up among the results
+        # Also log the advice, because the errors may be returned among the results and never be seen.
+        if advice := advice_to_bind(fn):
             attempt.claim.warn_once(f"no item of this map can start: {advice}")
         operation = self.run if starts_runs(fn) else self.step
 
-        def make(number: int) -> ContextOperation:
-            return operation(fn, values[order[number]])
+        def make(branch_index: int) -> ContextOperation:
+            return operation(fn, values[order[branch_index]])
 
         progress = attempt.eviction.track_progress()
         progress.begin(len(values))
         try:
-            kind = FinishingMap if finish else Map
-            group = kind(attempt, branch, order, stops=not (return_exceptions or finish))
+            group_class = FinishingMap if finish else Map
+            group = group_class(attempt, branch, order, stops=not (return_exceptions or finish))
             outcomes = await group.run(make, max_concurrency, progress)
         except InvalidValueError as error:
             if advice:
@@ -232,8 +255,9 @@ class EmbeddedContext(Context):
             raise
         finally:
             progress.end()
+        # For a set, put the outcomes back from the order of the branches into that of the items.
         if isinstance(order, list):
-            outcomes = [outcomes[number] for number in sorted(range(len(order)), key=order.__getitem__)]
+            outcomes = [outcomes[branch_index] for branch_index in sorted(range(len(order)), key=order.__getitem__)]
         return check_finished(attempt.claim.id, fn, values, outcomes) if finish else outcomes
 
     # ----------------------------------------------------------- hosted code
@@ -252,6 +276,7 @@ class EmbeddedContext(Context):
             if not starts_runs(workflow):
                 return ContextOperation(self._attempt, "ctx.run", reject_callee, "ctx.run", workflow)
             workflow, args, kwargs = workflow_call(workflow, args, kwargs)
+        # Only a call that does not simply pass each parameter by position can be a form of an earlier release.
         if kwargs or len(args) != len(workflow.parameters._names):
             workflow, args, kwargs = _compat.child_arguments(workflow, args, kwargs)
         return ContextOperation(self._attempt, "ctx.run", run_child, workflow, args, kwargs)
@@ -265,7 +290,7 @@ class EmbeddedContext(Context):
     # ----------------------------------------------------------------- sagas
 
     def saga(self) -> Saga:
-        from osprotocol._runtime.operations.sagas.saga import EmbeddedSaga  # many workers never need it
+        from osprotocol._runtime.operations.sagas.saga import EmbeddedSaga  # loaded only if sagas are used
 
         return EmbeddedSaga(self._attempt, called("ctx.saga"))
 
@@ -307,7 +332,8 @@ class EmbeddedContext(Context):
             timeout=timeout and _time_left(timeout, "wait_for_approval"),
         )
         self._note_wait()
-        ask = partial(ask_approval, site=called("ctx.wait_for_approval"))  # an argument would count in digests
+        # Bind the call site to the body. As an argument of the operation, it would become part of digests.
+        ask = partial(ask_approval, site=called("ctx.wait_for_approval"))
         return ContextOperation(self._attempt, "ctx.wait_for_approval", ask, message, config, payload, edit)
 
     def wait_for_message(
@@ -359,6 +385,7 @@ class EmbeddedContext(Context):
     def patched(self, name: str) -> bool:
         attempt = self._attempt
         branch = attempt.enter(called("ctx.patched"))
+        # Hosted code has no fixed order, so a patch in it would have no stable position.
         if branch.task is None:
             raise InvalidOptionError("ctx.patched", "has no place in the code that ctx.host runs; call it before")
         patch = self._patches.setdefault(check_name(name, "patch name"), Patch(name))
@@ -372,6 +399,7 @@ class EmbeddedContext(Context):
 
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
         attempt, progress = self._attempt, self._attempt.eviction.track_progress()
+        # The code's own reports take the place of the automatic progress of `ctx.map`.
         progress.replace()
         if attempt.journal.is_new(attempt.enter(called("ctx.report_progress"))):
             progress.store(current, total, message)
@@ -379,12 +407,14 @@ class EmbeddedContext(Context):
     def log(self, message: str = _compat.MISSING, /, **fields: Any) -> None:
         if message is _compat.MISSING:
             message = _compat.pop_first("ctx.log", "message", fields)
-        note_reads(message, *fields.values())  # also in a replay, which writes nothing
+        # Logging an approval counts as reading it. That must also hold in a replay, which writes no log line.
+        note_reads(message, *fields.values())
         if self._attempt.journal.is_new(self._attempt.enter(called("ctx.log"))):
             self._write_log(message, fields)
 
     @unobserved
     def _write_log(self, message: object, fields: dict[str, Any]) -> None:
+        """Write a log line. Only a first pass does this, so formatting must not count as reading an approval."""
         self._attempt.claim.log("info", str(message), None, fields)
 
     # --------------------------------------------------- time and randomness
@@ -397,21 +427,27 @@ class EmbeddedContext(Context):
         self._frozen_now.note_time(attempt.claim, now)
         return to_datetime(now)
 
-    def _generate(self, call: CallSite, kind: str) -> tuple[str, str]:
-        """Return the position and the key of the next draw."""
+    def _generate(self, call_site: CallSite, kind: str) -> tuple[str, str]:
+        """Take the next position for a generated value, and return that position and the value's key.
+
+        The key identifies the value across retries, which move positions. `kind` is ``now``, ``uuid`` or ``random``.
+        """
         attempt = self._attempt
-        position = attempt.enter(call).next_position()
+        position = attempt.enter(call_site).next_position()
         generated_values = attempt.caller.generated_values or attempt.caller.begin_generated_values(attempt.claim.state)
         if generated_values.are_counted:
             attempt.journal.mark(WHOLE_RUN, CountedGeneratedValues())
         key = generated_values.key_at(position, kind)
-        if is_users(call[1].co_filename):  # an adapter matches its own calls
-            is_late = attempt.journal.has_new_outcome or attempt.cursor.is_past_retry
-            generated_values.note_seen(position, key, is_late_uuid=kind == "uuid" and is_late)
+        # A value that the user's code has seen may explain why a later call has other arguments in a retry. Values that
+        # an adapter generates do not count, because adapters match their own calls.
+        if is_users(call_site[1].co_filename):
+            is_past_kept_outcomes = attempt.journal.has_new_outcome or attempt.cursor.is_past_retry
+            generated_values.note_seen(position, key, is_late_uuid=kind == "uuid" and is_past_kept_outcomes)
         return position, key
 
     @property
     def _seed(self) -> str:
+        """The seed from which the UUIDs and random numbers of the current chapter derive."""
         state = self._attempt.claim.state
         return state.root_of_chapter or state.seed
 
@@ -424,17 +460,33 @@ class EmbeddedContext(Context):
         return derived_fraction(self._seed, key)
 
 
-def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[], str], key: str | None = None) -> str:
-    """Return the JSON of a value that is computed once and without waiting, such as the time.
+def recorded_value(
+    attempt: Attempt, position: str, name: str, compute: Callable[[], str], key: str | None = None
+) -> str:
+    """Return the JSON of a value that is computed once and then replayed, such as the time. This never suspends.
 
-    A retry reuses it at the same position. With the `key` of a counted draw it also moves, if calls may depend on it.
+    A retry reuses the value that an earlier attempt had at the same position.
+
+    Args:
+        attempt: the attempt whose code needs the value.
+        position: the position that the caller has taken for the value.
+        name: the name of its record, such as ``now``.
+        compute: returns the JSON of a new value.
+        key: the key of a generated value. With it, a retry also reuses the value from another position, if calls of the
+            earlier attempt may depend on that value.
+
+    Raises:
+        Unwind: the code differs from the journal, and the run has stopped.
     """
     recorded = check_recorded(attempt, position, OperationCall("value", name))
     if recorded is not None and recorded.completed is not None:
         return recorded.completed.value or "0"
+    # The code has skipped a recorded operation. Stop before writing a record, which corrected code would then fail to
+    # match.
     if (missing := attempt.cursor.expected) is not None and behind([position], [missing.position]):
-        attempt.stop_if_unclaimed("it has passed that position")  # repaired code would trip over its record
+        attempt.stop_if_unclaimed("it has passed that position")
         raise Unwind
+    # In runs of releases up to 0.2.0, the key is just the position, and is not stored.
     key, generated_values = None if key == position else key, attempt.caller.generated_values
     reusable = attempt.history.reusable.take(position, "value", name, key)
     if (
@@ -443,29 +495,40 @@ def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[]
         and not (generated_values and generated_values.unconfirmed)
     ):
         reusable = None
-    value = make() if reusable is None else reusable.last.value or "0"
+    value = compute() if reusable is None else reusable.last.value or "0"
     attempt.journal.record(c.Entry("value.recorded", position, name, key, None, value))
     return value
 
 
-def _check_unpacked(call: str, operations: Sequence[object]) -> None:
-    """Reject operations that were passed as one list or generator."""
-    given = operations[0] if operations else None
-    if not isinstance(given, list | tuple | set | ValuesView | Iterator) or inspect.isawaitable(given):
+def _check_unpacked(method_name: str, operations: Sequence[object]) -> None:
+    """Reject a `ctx.gather` or `ctx.first` that got its operations as one list or generator, without ``*``."""
+    first_argument = operations[0] if operations else None
+    if not isinstance(first_argument, list | tuple | set | ValuesView | Iterator) or inspect.isawaitable(
+        first_argument
+    ):
         return
-    if not isinstance(given, Iterator):
-        discard(given)  # or a missing `await` would be blamed
-    raise InvalidOptionError(call, f"got a {type(given).__name__}; unpack it with *, as in {call}(*operations)")
+    if not isinstance(first_argument, Iterator):
+        discard(first_argument)  # or they would be reported as a missing `await`
+    raise InvalidOptionError(
+        method_name, f"got a {type(first_argument).__name__}; unpack it with *, as in {method_name}(*operations)"
+    )
 
 
-def _time_left(timeout: float | timedelta | None, call: str) -> float | timedelta | None:
-    """Return the timeout of a wait. One that was computed from a deadline in the past is as short as possible."""
+def _time_left(timeout: float | timedelta | None, method_name: str) -> float | timedelta | None:
+    """Return the timeout of a wait, raised to at least one millisecond.
+
+    A timeout that was computed from a deadline in the past then expires at once, instead of being an error.
+    """
     shortest = timedelta(milliseconds=1)
-    return shortest if timeout is not None and given_span(timeout, f"{call}.timeout") < shortest else timeout
+    return shortest if timeout is not None and given_span(timeout, f"{method_name}.timeout") < shortest else timeout
 
 
 async def execute(attempt: Attempt) -> Any:
-    """Call the workflow's function with the run's input."""
+    """Call the workflow's function with a new context and the run's input, and return its result.
+
+    This is the body of the attempt's root branch. After the function has ended, it rolls back any saga that was left
+    open, and waits for stopped work that other runs must not overlap with.
+    """
     executing_attempt.set(attempt)
     hosting.set(None)  # the run may have been started from hosted code
     if attempt.claim.state.trace_context is not None:

@@ -1,6 +1,9 @@
-"""What a run tells the outside while it goes on: its state, and its answers to calls.
+"""Implements `ctx.publish` and `ctx.wait_for_call`, with which a run talks to clients while it is running.
 
-Neither has a position in the code, so a deploy can add or move them.
+*Published state* is a set of named values that clients can read. A *call* is a message whose sender waits for an
+answer: a reply or a rejection. Neither a published value nor an answer has a position, so a deploy can add or move them
+without a mismatch. Replayed code therefore cannot know whether such a write is new. `Journal.after_replay` defers each
+write until the replay is over, and what the journal already has is not written again.
 """
 
 from __future__ import annotations
@@ -34,14 +37,15 @@ from osprotocol.context import Call
 from osprotocol.errors import InvalidOptionError
 
 _NEW_CHAPTER = encode("the run began a new chapter")
+"""The reason that a caller receives if the chapter ends before its call is answered."""
 
 
 class _OpenCalls(dict[int, str]):
-    """By the number of its message, the name of each call that the code has read and not answered."""
+    """The names of the calls that the code has received and not yet answered, by message number."""
 
 
 def publish(attempt: Attempt, values: dict[str, Any]) -> None:
-    """Record the values that differ from the run's state. If one is invalid, none is recorded."""
+    """Record the values that differ from the run's published state. If any value is invalid, record none."""
     texts = {
         check_name(name, "state name"): dump_undeclared(value, f"state {name!r}", "shown")
         for name, value in values.items()
@@ -51,6 +55,7 @@ def publish(attempt: Attempt, values: dict[str, Any]) -> None:
 
 
 def _write_state(name: str, text: str, journal: Journal) -> None:
+    """Record the JSON `text` of one published value, unless the newest record of that name is the same."""
     secrets = notes_in(text).get(SECRETS)
     head = f'{{"schema":{encode(secrets)},"value":' if secrets else '{"value":'
     record = with_last_field(head, _storable(journal.write_buffer, text))
@@ -60,21 +65,24 @@ def _write_state(name: str, text: str, journal: Journal) -> None:
 
 
 def _storable(write_buffer: WriteBuffer, text: str) -> str:
+    """Return `text`, or a placeholder for it if it is a large value, which is stored separately."""
     return write_buffer.storable(text.encode()) if is_large(text) else text
 
 
 async def wait_for_call(
     attempt: Attempt, branch: Branch, name: str, type: Any, timeout: float | timedelta | None
 ) -> Call[Any]:
-    """Wait for a call at the next position of a branch."""
-    number, value = await ask_call(attempt, branch, name, type, timeout)
-    attempt.local(_OpenCalls)[number] = name
-    return _ReceivedCall(attempt, name, number, value)
+    """Wait for a call at the branch's next position, and return the object with which the code answers it."""
+    message_number, value = await ask_call(attempt, branch, name, type, timeout)
+    attempt.local(_OpenCalls)[message_number] = name
+    return _ReceivedCall(attempt, name, message_number, value)
 
 
 class _ReceivedCall(Call[Any]):
-    def __init__(self, attempt: Attempt, name: str, number: int, value: Any) -> None:
-        self._attempt, self._name, self._number, self.value = attempt, name, number, value
+    """A call that workflow code has received, and answers once with `reply` or `reject`."""
+
+    def __init__(self, attempt: Attempt, name: str, message_number: int, value: Any) -> None:
+        self._attempt, self._name, self._number, self.value = attempt, name, message_number, value
 
     def reply(self, value: Any = None) -> None:
         self._answer(self._attempt.enter(called("call.reply")), "replied", value)
@@ -83,63 +91,88 @@ class _ReceivedCall(Call[Any]):
         self._answer(self._attempt.enter(called("call.reject")), "rejected", str(reason))
 
     def _answer(self, branch: Branch, outcome: Outcome, value: Any) -> None:
-        attempt, name, number = self._attempt, self._name, self._number
-        if number not in attempt.local(_OpenCalls):
+        """Store the answer to the call. If the journal already has an answer, compare the two instead.
+
+        The stored answer always stands, because the caller may have received it. Another value causes a warning. A
+        reply in place of a rejection, or the reverse, is a mismatch, unless an earlier attempt gave the stored answer.
+
+        Raises:
+            InvalidOptionError: this pass has already answered the call.
+            Unwind: the run has stopped with a mismatch.
+        """
+        attempt, name, message_number = self._attempt, self._name, self._number
+        if message_number not in attempt.local(_OpenCalls):
             raise InvalidOptionError(f"call {name!r}", "is already answered; reply to it or reject it only once")
         text = dump_undeclared(value, f"answer to call {name!r}", "reply")
-        del attempt.local(_OpenCalls)[number]
-        earlier = attempt.history.call_answers.get(number)
-        if earlier is None and attempt.cursor.continuing and attempt.cursor.is_left_behind(branch.position):
-            attempt.journal.after_replay(number, partial(_withhold_answer, name, number, attempt.write_buffer))
-        elif earlier is None:
+        del attempt.local(_OpenCalls)[message_number]
+        stored_answer = attempt.history.call_answers.get(message_number)
+        # Another branch has called `ctx.continue_with`, so whatever this branch did for the call is lost. The caller
+        # must not be led to believe that the call was handled.
+        if stored_answer is None and attempt.cursor.continuing and attempt.cursor.is_left_behind(branch.position):
             attempt.journal.after_replay(
-                number, partial(_write_answer, name, number, outcome, text, attempt.write_buffer)
+                message_number, partial(_withhold_answer, name, message_number, attempt.write_buffer)
             )
-        elif (told := decode(earlier.value)["outcome"]) not in (outcome, "ended"):
-            before, now = ("a reply" if one == "replied" else "a rejection" for one in (told, outcome))
-            problem = f"The caller of {name!r} has received {before}, but the code now gives {now}"
-            if earlier.number < attempt.history.retry_event:
+        elif stored_answer is None:
+            attempt.journal.after_replay(
+                message_number, partial(_write_answer, name, message_number, outcome, text, attempt.write_buffer)
+            )
+        elif (stored_outcome := decode(stored_answer.value)["outcome"]) not in (outcome, "ended"):
+            stored_words, current_words = (
+                "a reply" if kind == "replied" else "a rejection" for kind in (stored_outcome, outcome)
+            )
+            problem = f"The caller of {name!r} has received {stored_words}, but the code now gives {current_words}"
+            if stored_answer.number < attempt.history.retry_event:
                 attempt.claim.warn_once(f"{problem}, after a retry. The first answer stands.")
             else:
-                attempt.stop_for_mismatch(Difference(f"call {number}", before, now, problem, {}))
+                attempt.stop_for_mismatch(
+                    Difference(f"call {message_number}", stored_words, current_words, problem, {})
+                )
                 raise Unwind
-        elif told == "replied" and _has_changed(earlier.value or "", text, value):
+        elif stored_outcome == "replied" and _has_changed(stored_answer.value or "", text, value):
             problem = f"The caller of {name!r} has received another reply than the code now gives"
             attempt.claim.warn_once(f"{problem}. The first reply stands; compute it in a step to keep it.")
 
 
 def _has_changed(answer: str, text: str, value: Any) -> bool:
-    """Return whether a reply differs from a stored answer. The order of a set may differ in each process."""
+    """Return whether the reply `value`, whose JSON is `text`, differs from the stored `answer`.
+
+    The order of a set differs between processes. So if the reply contains a set, the order of lists is ignored, and a
+    large reply, of which only a digest is at hand, counts as unchanged.
+    """
     has_sets = not classes_in(value).isdisjoint((set, frozenset))
     if (large := large_value_in(answer)) is not None:
         return not has_sets and large.digest != digest(text.encode())
-    before, now = decode(answer)["value"], decode(text)
-    return bool(_unordered(before) != _unordered(now) if has_sets else before != now)
+    stored, current = decode(answer)["value"], decode(text)
+    return bool(_unordered(stored) != _unordered(current) if has_sets else stored != current)
 
 
 def _unordered(data: Any) -> Any:
+    """Return JSON data with all keys and lists sorted, for a comparison that ignores order."""
     if isinstance(data, dict):
         return {key: _unordered(data[key]) for key in sorted(data)}
     return sorted(map(_unordered, data), key=encode) if isinstance(data, list) else data
 
 
 def end_open_calls(attempt: Attempt) -> None:
-    """Tell the callers who still wait that the chapter which read their calls is over."""
-    for number, name in attempt.local(_OpenCalls).items():
-        if number not in attempt.history.call_answers:
-            _write_answer(name, number, "ended", _NEW_CHAPTER, attempt.write_buffer)
+    """Answer ``ended`` to the calls that are still unanswered when the chapter ends."""
+    for message_number, name in attempt.local(_OpenCalls).items():
+        if message_number not in attempt.history.call_answers:
+            _write_answer(name, message_number, "ended", _NEW_CHAPTER, attempt.write_buffer)
 
 
-def _withhold_answer(name: str, number: int, write_buffer: WriteBuffer) -> None:
-    write_buffer.require_format(SAFE_RECOVERY)  # 0.3.0 would replay this as a rejection that has become a reply
-    _write_answer(name, number, "ended", _NEW_CHAPTER, write_buffer)
+def _withhold_answer(name: str, message_number: int, write_buffer: WriteBuffer) -> None:
+    """Answer ``ended`` in place of the code's answer, which comes too late for the next chapter."""
+    # Release 0.3.0 would replay this as a rejection that has become a reply.
+    write_buffer.require_format(SAFE_RECOVERY)
+    _write_answer(name, message_number, "ended", _NEW_CHAPTER, write_buffer)
 
 
-def _write_answer(name: str, number: int, outcome: Outcome, text: str, write_buffer: WriteBuffer) -> None:
-    answer = answer_text(number, outcome, _storable(write_buffer, text))
+def _write_answer(name: str, message_number: int, outcome: Outcome, text: str, write_buffer: WriteBuffer) -> None:
+    """Queue a transaction that records an answer in the journal, and stores it for the waiting caller."""
+    answer = answer_text(message_number, outcome, _storable(write_buffer, text))
 
     def write(transaction: Transaction) -> None:
         write_buffer.claim.record_in(transaction, c.Entry(ANSWERED, None, name, value=answer))
-        messages.answer_call(transaction, write_buffer.claim.key, name, number, answer)
+        messages.answer_call(transaction, write_buffer.claim.key, name, message_number, answer)
 
     write_buffer.transact(write)

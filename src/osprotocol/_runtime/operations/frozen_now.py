@@ -1,4 +1,8 @@
-"""Warns when `ctx.now()` stands still under freezegun or time-machine, although the workflow waits."""
+"""Warns when a test has frozen `ctx.now()` with freezegun or time-machine, and the workflow waits for time to pass.
+
+A loop such as ``while ctx.now() < deadline: await ctx.sleep(1)`` never ends under a frozen clock. The test would hang
+without any sign of the cause, so the run's log gets a warning with the fix.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ _WARNING = (
 
 
 class FrozenNowCheck:
-    """Compares each result of `ctx.now()` in one pass with the one before it."""
+    """Detects that `ctx.now()` returns the same frozen time before and after a wait, within one pass."""
 
     __slots__ = ("_has_waited", "_previous")
 
@@ -25,7 +29,7 @@ class FrozenNowCheck:
         self._has_waited = True
 
     def note_time(self, claim: Claim, instant: int) -> None:
-        """Note a result of `ctx.now()`, and add a warning to the run's log if the frozen time has outlasted a wait."""
+        """Note a result of `ctx.now()`, in microseconds, and warn if the frozen time has not moved across a wait."""
         has_repeated = self._has_waited and instant == self._previous
         if has_repeated and instant == frozen_now(claim.owner.clock):
             claim.warn_once(_WARNING)

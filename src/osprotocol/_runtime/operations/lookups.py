@@ -1,4 +1,11 @@
-"""Reads from the store while an attempt's code runs. On PostgreSQL the result arrives in a later loop iteration."""
+"""Reads from the store on behalf of an attempt's operations, without blocking the event loop.
+
+A result may arrive immediately or, as on PostgreSQL, in a later loop iteration. These functions register the read with
+the scheduler, so that the run is not parked meanwhile, and they handle a failure of the store. Most come in two forms:
+one calls a callback, and one suspends a branch.
+
+A *large value* is stored apart from its record, whose text has only a placeholder until the value is loaded.
+"""
 
 from __future__ import annotations
 
@@ -17,80 +24,95 @@ T = TypeVar("T")
 def look_up(
     attempt: Attempt,
     query: Callable[[Reader], T],
-    then: Callable[[T], None],
+    callback: Callable[[T], None],
     *,
     is_long: bool = False,
     for_outcome: bool = True,
 ) -> None:
-    """Run a query whose result the code needs, and call `then` with the result, immediately or later.
+    """Run a query, and call `callback` with its result, either immediately or in a later loop iteration.
 
-    A query that `is_long` never completes immediately. The agenda waits for a query that is `for_outcome`.
-    If the store fails, the run is released, as after a failed commit. Damage is permanent, so it stops the run instead.
+    If the attempt is over by then or the read fails, the callback is not called. A failure releases the run, as a
+    failed commit does. Damaged data is permanent, so it stops the run for a person instead.
+
+    Args:
+        attempt: the attempt that needs the result.
+        query: reads the result from the store.
+        callback: receives the result.
+        is_long: the query may be slow, so it never completes immediately.
+        for_outcome: the query may find an outcome for a branch. The outcome queue then delivers nothing meanwhile,
+            because that outcome may have happened first.
     """
-    is_late = False
+    has_returned = False
 
-    def on_result(answer: Any, error: BaseException | None) -> None:
+    def on_result(query_result: Any, error: BaseException | None) -> None:
         if attempt.claim.is_over:
             return
         if error is not None:
             attempt.journal.on_read_failed(error)
             return
-        then(answer)
-        if is_late and attempt.scheduler.runnable == 0:
+        callback(query_result)
+        # After an immediate result, the caller is still running. After a later one, nothing else would pump.
+        if has_returned and attempt.scheduler.runnable == 0:
             attempt.pump()
 
     done = attempt.scheduler.expect(on_result, is_busy=True, for_outcome=for_outcome)
     attempt.worker.readers.read_later(query, done, is_long=is_long, needs=())
-    is_late = True
+    has_returned = True
 
 
 async def find(
     attempt: Attempt, branch: Branch, query: Callable[[Reader], T], *, is_long: bool = False, for_outcome: bool = True
 ) -> T:
-    """Like `look_up`, but suspend a branch for the result, which reflects every event that the attempt has seen.
+    """Like `look_up`, but suspend a branch until the result is there, and return it.
 
-    A query that `is_long` is never repeated, so it must read what does not change.
+    The query is repeated if the attempt has received new events meanwhile, so that the result is never older than
+    those. A query that `is_long` is not repeated, so it must read only data that does not change.
 
     Raises:
-        Unwind: the run left memory.
+        Unwind: the run was unloaded during the wait.
     """
     while True:
-        seen, found, wait = attempt.claim.seen, list[T](), Wait()
+        seen_event, results, wait = attempt.claim.seen, list[T](), Wait()
 
-        def then(answer: T, found: list[T] = found, wait: Wait = wait) -> None:
-            found.append(answer)
+        def then(query_result: T, results: list[T] = results, wait: Wait = wait) -> None:
+            results.append(query_result)
+            # If the result arrives immediately, the branch is not suspended, and must not be resumed.
             if branch.wait is wait:
                 attempt.scheduler.resolve(wait)
 
         look_up(attempt, query, then, is_long=is_long, for_outcome=for_outcome)
-        if not found:
+        if not results:
             await attempt.scheduler.wait_on(branch, wait)
-        if is_long or seen == attempt.claim.seen:
-            return found[0]
+        if is_long or seen_event == attempt.claim.seen:
+            return results[0]
 
 
-def fetch(attempt: Attempt, text: str, then: Callable[[Large], None]) -> None:
-    """Call `then` with the text of a record once its large value is loaded. No other reference to it is kept."""
-    look_up(attempt, partial(_read_large, text), then, is_long=True)
+def fetch(attempt: Attempt, text: str, callback: Callable[[Large], None]) -> None:
+    """Load the large value of a record, and call `callback` with the record's text, which then carries the value.
+
+    No other reference to the value is kept.
+    """
+    look_up(attempt, partial(_read_large, text), callback, is_long=True)
 
 
 async def fetched(attempt: Attempt, branch: Branch, text: str) -> str:
     """Return the text of a record with its large value loaded, if it has one.
 
-    A value that is delivered in journal order must be fetched before its turn.
+    Call this before waiting for the record's turn in the replay. Otherwise the read could change the order in which the
+    branches receive their outcomes.
 
     Raises:
-        Unwind: the run left memory.
+        Unwind: the run was unloaded during the wait.
     """
     return await find(attempt, branch, partial(_read_large, text), is_long=True) if needs_loading(text) else text
 
 
 def fetch_now(attempt: Attempt, text: str) -> str:
-    """Return the text of a record with its large value, and block the loop meanwhile."""
+    """Like `fetched`, but block the event loop during the read. This is for rare paths that cannot await."""
     store = attempt.worker.store
     return text if large_value_in(text) is None else attempt.journal.read(lambda: _read_large(text, store.loop_reader))
 
 
 def _read_large(text: str, reader: Reader) -> Large:
-    found = large_value_in(text)
-    return with_loaded_value(text, b"null" if found is None else reader.value(found.digest))
+    large_value = large_value_in(text)
+    return with_loaded_value(text, b"null" if large_value is None else reader.value(large_value.digest))

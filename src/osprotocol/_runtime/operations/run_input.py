@@ -1,4 +1,9 @@
-"""Loads the input of a run. It may have fields that the code does not know: they are newer, or were removed."""
+"""Turns a run's stored input into the arguments for the workflow's function.
+
+The input may have been written by other code than this worker has, so it may contain fields that this code does not
+know. Either the fields are newer than the code, as during a rolling deploy, or a deploy has removed them. They are
+never dropped silently: the run goes to a worker that may know them, a person is asked, or the log gets a warning.
+"""
 
 from __future__ import annotations
 
@@ -16,40 +21,46 @@ from osprotocol._values.type_metadata import has_metadata
 from osprotocol.errors import InvalidValueError
 
 _LONG_INPUT: Final = 2_048
-"""The length from which inspecting and copying a task's input is a noticeable cost."""
+"""The length of an input's JSON from which inspecting and copying a task's arguments has a noticeable cost."""
 
 
 def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
-    """Return the arguments for the workflow's function.
+    """Return the arguments for the workflow's function, given the JSON of the run's input.
 
     Raises:
-        Unwind: the input does not fit, so the run is released to another worker, or asks for attention.
+        Unwind: the input does not fit the code, so the run is released to another worker, or asks for attention.
     """
-    state, unknown = attempt.claim.state, dict[str, Any]()
+    state, unknown_fields = attempt.claim.state, dict[str, Any]()
 
     def read(data: str | bytes) -> tuple[Parameters, Arguments]:
-        nonlocal stored, unknown
-        parameters = attempt.claim.workflow.parameters  # resolves annotations, which may fail too
+        nonlocal stored, unknown_fields
+        parameters = attempt.claim.workflow.parameters  # resolves the annotations, which may also fail
         try:
-            found = parameters.load(data, state.input_digest) if state.chapter == 1 else parameters.load(data)
-            return parameters, found
+            loaded = parameters.load(data, state.input_digest) if state.chapter == 1 else parameters.load(data)
+            return parameters, loaded
         except InvalidValueError as error:
+            # The input was written with a declared type, and every argument still has its parameter. Load it again
+            # ignoring the unknown fields inside the arguments, which are checked below.
             if provenance_of(data).checksum and not parameters.has_unknown(error):
                 return parameters.lenient, parameters.lenient.load(data)
-            rest = None if state.is_from_first_release else parameters.without_removed(data, error)
-            if rest is None:
+            # Otherwise, the only problem that can be repaired is an argument whose parameter was removed.
+            stripped = None if state.is_from_first_release else parameters.without_removed(data, error)
+            if stripped is None:
                 raise
-            stored, unknown = rest
+            stored, unknown_fields = stripped
             return parameters, parameters.load(stored)
 
     parameters, arguments = load(attempt, INPUT, "input of the run", read, stored)
     if parameters.has_records and not state.is_from_first_release:
-        if provenance_of(stored).checksum:  # of any other, the unknown fields below say enough
+        # Only an input that was written with a declared type can be compared with the current type. For any other
+        # input, the check of unknown fields below is enough.
+        if provenance_of(stored).checksum:
             codec, values = parameters.as_loaded(arguments)
             check_type(attempt, INPUT, codec, stored, values)
-        unknown |= parameters.ignored_fields(stored, arguments)
-    if unknown:
-        _check_unknown_fields(attempt, unknown)
+        unknown_fields |= parameters.ignored_fields(stored, arguments)
+    if unknown_fields:
+        _check_unknown_fields(attempt, unknown_fields)
+    # For a long input of plain JSON, a task's step parses the text again, which is faster than copying the arguments.
     is_long_task = len(stored) >= _LONG_INPUT and attempt.claim.workflow._is_task and state.chapter == 1
     if is_long_task and parameters.are_plain_json and not has_metadata(stored):
         attempt.caller.note_plain_input(partial(parameters.load, stored, state.input_digest))
@@ -57,7 +68,11 @@ def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
 
 
 def _check_unknown_fields(attempt: Attempt, fields: dict[str, Any]) -> None:
-    """Ignore unknown input fields only if no other worker may know them, and the run has started or loses nothing.
+    """Decide whether the code may ignore the input fields that it does not know, given as values by path.
+
+    Unless a person has accepted the input, the run is released if another worker has code that may know the fields. A
+    person is asked if the run has not started yet and would lose a value other than None. In all other cases the run
+    continues, with a warning if it loses a value.
 
     Raises:
         Unwind: the run is released to another worker, or asks for attention.

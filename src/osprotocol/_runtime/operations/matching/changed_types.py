@@ -1,4 +1,10 @@
-"""Stops a run whose stored value still fits its type, but would mean something else after a deploy."""
+"""Detects a stored value that still passes validation after a deploy, but would be read with another meaning.
+
+Validation does not notice two kinds of change. If a class is removed from a union, its stored instances may be read as
+another member with similar fields. If a field with a default is renamed, its stored value is ignored and the default is
+used. A value's *provenance*, which is part of its type metadata, names the classes that it had and a checksum of the
+type that wrote it. That makes it possible to stop the run with a mismatch, or to warn, instead.
+"""
 
 from __future__ import annotations
 
@@ -17,22 +23,39 @@ from osprotocol._values.serialization.provenance import Provenance, provenance_o
 def check_type(
     attempt: Attempt, key: str, codec: Codec[Any], data: str | bytes, value: Any, receiver: Provenance | None = None
 ) -> None:
-    """Compare the type that has loaded a `value` with the one that wrote its `data`, or first received it.
+    """Stop the run if a stored value has changed its meaning under its current type.
+
+    A rename that is only suspected causes a warning instead.
+
+    Args:
+        attempt: the attempt that has loaded the value.
+        key: the position of the value, or `INPUT`, for the report of a mismatch.
+        codec: the current type.
+        data: the stored JSON.
+        value: what `codec` has loaded from `data`.
+        receiver: for an answer or a message, the provenance with the facts of the type that first received it. That
+            type is compared with the current one, and not the sender's.
 
     Raises:
         Unwind: a union has lost the value's class, or a field was renamed and nobody has accepted that.
     """
-    members, written = codec.prepare().members, receiver or provenance_of(data)
-    if written.checksum == members.checksum:
+    members, provenance = codec.prepare().members, receiver or provenance_of(data)
+    if provenance.checksum == members.checksum:
         return
-    may_guess = written.checksum and (written.rivals or members.rivals)
-    for name in members.tag(decode(data), written) if may_guess else ():
-        if receiver is None or name in written.keys_by_class:  # else it was only ever the sender's class
-            text = f"The stored {codec.what} has a {name}, which its type no longer names"
-            remedy = f"Keep a class {name} in the union; if you renamed it, add: class {name}(NewName): pass"
-            attempt.stop_for_mismatch(Difference(key, f"a {name}", f"a type without {name}", text, {}, remedy=remedy))
+    # Rivals are classes that compete with another member of a union. Without any, no class can be read as another.
+    may_confuse_members = provenance.checksum and (provenance.rivals or members.rivals)
+    for class_name in members.tag(decode(data), provenance) if may_confuse_members else ():
+        # Ignore a class that only the sender had, and that the receiving type never declared.
+        if receiver is None or class_name in provenance.keys_by_class:
+            text = f"The stored {codec.what} has a {class_name}, which its type no longer names"
+            remedy = (
+                f"Keep a class {class_name} in the union; if you renamed it, add: class {class_name}(NewName): pass"
+            )
+            attempt.stop_for_mismatch(
+                Difference(key, f"a {class_name}", f"a type without {class_name}", text, {}, remedy=remedy)
+            )
             raise Unwind
-    for rename in renamed_fields(codec, data, value, written, is_received=receiver is not None):
+    for rename in renamed_fields(codec, data, value, provenance, is_received=receiver is not None):
         difference = _difference(key, codec.what, rename)
         if not rename.is_proven:
             attempt.claim.warn_once(f"{difference.text}. {difference.remedy}")
@@ -42,23 +65,30 @@ def check_type(
 
 
 def warn_of_renamed_keys(attempt: Attempt, key: str, codec: Codec[Any], data: str | bytes, value: Any) -> None:
-    """Warn if a TypedDict in a result has lost a key, and lacks an optional one."""
+    """Warn if a TypedDict in a result ignores a stored key and lacks an optional one, which suggests a rename.
+
+    The arguments are those of `check_type`.
+    """
     for rename in renamed_keys(codec, data, value):
         difference = _difference(key, codec.what, rename, "be missing")
         attempt.claim.warn_once(f"{difference.text}. {difference.remedy}")
 
 
 def _difference(key: str, what: str, rename: Rename, effect: str = "take its default") -> Difference:
-    old, new = ", ".join(rename.lost), ", ".join(rename.keys_by_defaulted)
-    is_clear = len(rename.lost) == len(rename.keys_by_defaulted) == 1
-    former = rename.lost[0] if is_clear else "ITS OLD NAME"
-    lines = "; ".join(
-        f"{name}: Annotated[..., Field(validation_alias=AliasChoices({', '.join(map(encode, [*keys, former]))}))]"
+    """Describe a suspected rename, with the alias declaration that would fix it.
+
+    `what` names the stored value, and `effect` completes the sentence "the new field would ...".
+    """
+    lost_names, defaulted_names = ", ".join(rename.lost), ", ".join(rename.keys_by_defaulted)
+    is_unambiguous = len(rename.lost) == len(rename.keys_by_defaulted) == 1
+    former_name = rename.lost[0] if is_unambiguous else "ITS OLD NAME"
+    declarations = "; ".join(
+        f"{name}: Annotated[..., Field(validation_alias=AliasChoices({', '.join(map(encode, [*keys, former_name]))}))]"
         for name, keys in rename.keys_by_defaulted.items()
     )
-    text = f"The stored {what} has {old}, which {rename.owner} no longer reads, and {new} would {effect}"
-    remedy = f"If you renamed a field of {rename.owner}, declare it as {lines}"
-    recorded, asked = f"a {rename.owner} with {old}", f"a {rename.owner} with {new}"
+    text = f"The stored {what} has {lost_names}, which {rename.owner} no longer reads, and {defaulted_names} would {effect}"
+    remedy = f"If you renamed a field of {rename.owner}, declare it as {declarations}"
+    recorded, asked = f"a {rename.owner} with {lost_names}", f"a {rename.owner} with {defaulted_names}"
     problems = [{"path": f"{rename.path}.{name}", "message": "is not a field of its type"} for name in rename.lost]
     accept = AcceptAs(RENAME, digest(f"{recorded} {asked}".encode()))
     return Difference(key, recorded, asked, text, {"problems": problems}, accept, remedy=remedy)

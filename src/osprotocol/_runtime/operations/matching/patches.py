@@ -1,4 +1,12 @@
-"""`ctx.patched`: records at which positions a run has taken new code."""
+"""Implements `ctx.patched`, which lets new code branch on whether a run has already passed a line with the old code.
+
+A *patch* is a named change of a workflow. Its answer is True (take the new code) unless the journal shows that the run
+got past this position without the patch. A True answer is recorded, so that replays repeat it. The call uses the
+position of the branch's next operation without taking it, so adding or removing the call moves no other record.
+
+Several source lines may use one name, and must then agree. For example, one line adds a step, and a later line skips an
+old step. The later line must not answer True just because the run had not got that far before the deploy.
+"""
 
 from __future__ import annotations
 
@@ -28,25 +36,33 @@ class _Evidence(Enum):
 class Patch:
     """The answers of `ctx.patched` for one name, in one pass through the code.
 
-    The first line with the name answers anew each time, as in a loop. Other lines repeat what it has answered since
-    they last asked: in their own branch, else in a branch around it, else in any.
+    The *leading line* is the first source line that uses the name. It gets a new answer each time, as in the iterations
+    of a loop. Any other line must agree with the answers that the leading line has got since that other line last ran.
+    The answers in its own branch count; if there are none, those in the nearest branch around it; and otherwise those
+    in all branches.
     """
 
     def __init__(self, name: str) -> None:
         self._name = name
         self._first: SourceLine | None = None
+        """The leading line; None until the first call."""
         self._answers: defaultdict[str | None, list[bool]] = defaultdict(list)
+        """The answers of the leading line, by branch prefix. The key None has those of all branches."""
         self._read: dict[tuple[SourceLine, str | None], int] = {}
+        """For each other line and key of `_answers`, how many of those answers the line has already been compared
+        with."""
 
     def answer(self, attempt: Attempt, branch: Branch) -> bool:
-        """Return whether a branch takes the new code before its next operation.
+        """Return whether the branch takes the new code before its next operation, and record a new True answer.
 
         Raises:
-            Unwind: the lines cannot agree, and the run was stopped.
+            Unwind: the lines with this name cannot agree, and the run has stopped.
         """
         position = f"{branch.prefix}{branch.count + 1}"
         line = calling_line()
         evidence = self._evidence_at(attempt, position)
+        # A patch that was added after its new code was deployed has no record. `attempt.assumed` lets a replay check
+        # try such a patch as True, and `decline` notes the candidates for that.
         answer = evidence is not _Evidence.OLD_CODE or self._name in attempt.assumed
         if not answer:
             attempt.cursor.decline(self._name, position)
@@ -55,15 +71,18 @@ class Patch:
                 attempt.journal.mark(position, DeclinedPatch(self._name))
                 answer = False
             self._remember(line, branch, answer)
-        elif (earlier := self._unread(line, branch)) != {answer}:
-            return self._follow_first_line(attempt, position, line, earlier)
+        elif (leading_answers := self._unread(line, branch)) != {answer}:
+            return self._follow_first_line(attempt, position, line, leading_answers)
         if answer and evidence is not _Evidence.NEW_CODE:
             attempt.history.note_patch(position, self._name)
             attempt.journal.record(c.Entry(PATCH, position, self._name))
         return answer
 
     def _evidence_at(self, attempt: Attempt, position: str) -> _Evidence:
-        """Return which code the run has taken. Where a crashed worker may have begun the old code, record that."""
+        """Return whether the run has taken the new or the old code at a position, as far as the history shows.
+
+        If a crashed worker may have begun a step of the old code there, this also records that the patch stays False.
+        """
         history = attempt.history
         if (position, self._name) in history.patches:
             return _Evidence.NEW_CODE
@@ -73,55 +92,68 @@ class Patch:
         if history.markers.has(position, OldCode(self._name)) or history.has_passed(position):
             return _Evidence.OLD_CODE
         if attempt.sagas is not None and attempt.sagas.is_being_undone(position):
-            return _Evidence.OLD_CODE  # which has left its block without a further record
+            return _Evidence.OLD_CODE  # the old code has left the saga's block here without another record
         return _Evidence.NONE
 
     def _leads(self, line: SourceLine) -> bool:
-        """Return whether a line is the first that has asked, or precedes it in the same function."""
+        """Return whether `line` is the leading line, or precedes it in the same function and so replaces it."""
         first = self._first or line
         return line.code is first.code and line.number <= first.number
 
     def _remember(self, line: SourceLine, branch: Branch, answer: bool) -> None:
+        """Make `line` the leading line, and keep its answer for the other lines to agree with."""
         self._first = line
         for prefix in (branch.own_prefix, None):
             self._answers[prefix].append(answer)
 
-    def _follow_first_line(self, attempt: Attempt, position: str, line: SourceLine, earlier: set[bool]) -> bool:
-        """Answer for a later line, whose position alone would give another answer than the first line got."""
+    def _follow_first_line(self, attempt: Attempt, position: str, line: SourceLine, leading_answers: set[bool]) -> bool:
+        """Return the answer for another line, whose own evidence disagrees with the `leading_answers`.
+
+        If the leading line has only answered False, this line follows it, and that is recorded. If it has answered
+        True, the run stops, because the run would mix old and new code.
+        """
         declined = DeclinedPatch(self._name)
-        # The next iteration may have taken the patch at the position at which this line declined it.
+        # If this line has declined the patch here, a record at the same position is that of the leading line in the
+        # next iteration of a loop.
         is_recorded = (position, self._name) in attempt.history.patches
         if is_recorded and not attempt.history.markers.has(position, declined):
-            return True  # as a release up to 0.2.0 has answered
-        if True in earlier:
+            return True  # repeat the answer of a release up to 0.2.0, whose lines did not have to agree
+        if True in leading_answers:
             self._stop(attempt, position, self._first or line, line)
         attempt.journal.mark(position, declined)
         return False
 
     def _may_have_passed_before_retry(self, attempt: Attempt) -> bool:
-        """Return whether code without this patch got beyond the failure, and completed calls that are still ahead."""
+        """Return whether code without this patch may have passed this point in an earlier attempt.
+
+        A failed attempt may have completed further calls after its failure. The retry has removed their positions, so
+        `History.has_passed` misses them. The patch stays False until the code has reused those calls.
+        """
         history = attempt.history
         if self._name in history.earlier_patches or not (
             attempt.journal.has_new_outcome or attempt.cursor.is_past_retry
         ):
             return False
-        calls = (one for one in history.reusable if one.kind in ("step", "child") and one.completed is not None)
-        return any(one.code != attempt.claim.workflow.code for one in calls)
+        completed_calls = (
+            record for record in history.reusable if record.kind in ("step", "child") and record.completed is not None
+        )
+        return any(record.code != attempt.claim.workflow.code for record in completed_calls)
 
     def _unread(self, line: SourceLine, branch: Branch | None) -> set[bool]:
-        """Return the answers that another line has to agree with."""
+        """Return the leading line's answers since `line` last ran, or else its latest answer, and mark them as read."""
         while branch is not None and branch.own_prefix not in self._answers:
             branch = branch.parent
         prefix = None if branch is None else branch.own_prefix
-        answers, read = self._answers[prefix], self._read.get((line, prefix), 0)
+        answers, read_count = self._answers[prefix], self._read.get((line, prefix), 0)
         self._read[line, prefix] = len(answers)
-        return set(answers[read:] or answers[-1:])
+        return set(answers[read_count:] or answers[-1:])
 
-    def _stop(self, attempt: Attempt, position: str, first: SourceLine, line: SourceLine) -> NoReturn:
+    def _stop(self, attempt: Attempt, position: str, leading_line: SourceLine, line: SourceLine) -> NoReturn:
+        """Stop the run with a mismatch which says that two lines cannot agree, and raise `Unwind`."""
         call = f"ctx.patched({self._name!r})"
-        there, here = first.location, line.location
+        leading_location, location = leading_line.location, line.location
         text = (
-            f"At position {position}, {call} at {here} cannot agree with the one at {there}, because the run has taken "
+            f"At position {position}, {call} at {location} cannot agree with the one at {leading_location}, because the run has taken "
             f"both the old and the new code. Keep the first answer in a variable, or give each change its own name"
         )
         attempt.stop_for_mismatch(Difference(position, "the old and the new code", call, text, {}))

@@ -1,4 +1,11 @@
-"""Acts on the verdicts of `calls/compare.py`: uses a record, records it anew in a retry, or stops the run."""
+"""The stages that all operations share before they do anything new: check the record, replay it, or reuse an old one.
+
+`Matcher` in `_runtime/calls/compare.py` only compares a call with the records. This module acts on the result. An
+operation first calls `check_recorded`, which stops the run with a *mismatch* if another call is recorded at its
+position. If the record has an outcome, `replay_outcome` delivers that in journal order. If there is no record,
+`take_reusable` looks among the *reusable* records: those of earlier attempts that a retry has removed from their
+positions. `load` turns a stored value into its current type.
+"""
 
 from __future__ import annotations
 
@@ -28,38 +35,54 @@ D = TypeVar("D")
 
 
 class ReusedRecords(dict[str, Recorded]):
-    """The records whose outcomes this pass has reused, by their new positions."""
+    """The records of earlier attempts whose outcomes this pass has reused, by their new positions.
+
+    `_engine/worker/replayed_failures.py` reads them when the attempt fails.
+    """
 
 
 def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Recorded | None:
     """Return the record at a position if it matches the call; None if the call is new there.
 
+    This also marks the record as claimed, so that the replay no longer waits for the code to make that call.
+
     Raises:
-        Unwind: the record is of another call; the run is stopped before any further effect.
+        Unwind: the record is of another call, or a crashed worker may have begun another step here. The run has stopped
+            before any further effect.
     """
     matcher = attempt.matcher
-    loose_before = matcher.loose
-    found = matcher.compare(position, call)
-    if found is None:
+    loose_matches_before = matcher.loose
+    comparison = matcher.compare(position, call)
+    if comparison is None:
         if attempt.history.crashes:
             _stop_if_crashed(attempt, position, call)
         return None
-    if isinstance(found, Conflict):
-        return _settle_conflict(attempt, call, found)
-    is_loose_match = matcher.loose > loose_before
-    if is_loose_match and attempt.may_have_late_patch():  # the other path may fit exactly
-        return _settle_conflict(attempt, call, Conflict(found, None, may_replace=True))
-    return found
+    if isinstance(comparison, Conflict):
+        return _settle_conflict(attempt, call, comparison)
+    is_loose_match = matcher.loose > loose_matches_before
+    # A loose match has ignored an argument or a sleep's duration. If a patch was False only because it has no record,
+    # the patch's other path may match exactly. Treat this as a conflict, so that a replay check tries that path.
+    if is_loose_match and attempt.may_have_late_patch():
+        return _settle_conflict(attempt, call, Conflict(comparison, None, may_replace=True))
+    return comparison
 
 
 def _stop_if_crashed(attempt: Attempt, position: str, call: OperationCall) -> None:
-    """Stop before a new call if a lost worker may have begun another step there."""
+    """Stop the run before a new call if a crashed worker with other code may have begun a step at its position."""
     if not _may_be_renumbered(attempt, position, call) and attempt.stop_if_crashed(position, call.description):
         raise Unwind
 
 
 def _settle_conflict(attempt: Attempt, call: OperationCall, conflict: Conflict) -> Recorded | None:
-    """Let a call replace the record of another, or use it if people have accepted that edit, or stop the run."""
+    """Resolve a conflict between a call and the record of another call at its position.
+
+    Returns:
+        None if the call replaces the record, and so counts as new. The record, if a person has already accepted the
+        same edit of the code for every position.
+
+    Raises:
+        Unwind: neither applies, so the run has stopped with a mismatch.
+    """
     recorded = conflict.recorded
     if _may_replace_now(attempt, conflict):
         if recorded.is_interrupted:
@@ -75,7 +98,10 @@ def _settle_conflict(attempt: Attempt, call: OperationCall, conflict: Conflict) 
 
 
 def _may_replace_now(attempt: Attempt, conflict: Conflict) -> bool:
-    """Return False while a patch may explain the conflict, or another worker has the code that wrote the record."""
+    """Return whether the call may replace a conflicting record on which nothing depends.
+
+    It may not while a patch could explain the conflict, or while another worker has the code that wrote the record.
+    """
     if not conflict.may_replace or attempt.may_have_late_patch():
         return False
     other_codes = attempt.codes_elsewhere() - {attempt.claim.workflow.code}
@@ -83,13 +109,21 @@ def _may_replace_now(attempt: Attempt, conflict: Conflict) -> bool:
 
 
 def _may_be_renumbered(attempt: Attempt, position: str, call: OperationCall) -> bool:
-    """Return whether a hosted call is the edit of an open operation, whose record it has yet to get."""
-    beside = (one for at, one in attempt.cursor.unclaimed.items() if group_of(at) == group_of(position))
-    return bool(host_of(position)) and any(is_edit_of(call, one) for one in beside)
+    """Return whether a call in `ctx.host` may be the edited form of a recorded call that no code has claimed.
+
+    A hosted position derives from the call's arguments, so an edited call first appears at a new position. It is moved
+    to its record later.
+    """
+    unclaimed_siblings = (
+        record
+        for record_position, record in attempt.cursor.unclaimed.items()
+        if group_of(record_position) == group_of(position)
+    )
+    return bool(host_of(position)) and any(is_edit_of(call, record) for record in unclaimed_siblings)
 
 
 async def replay_outcome(attempt: Attempt, branch: Branch, position: str, outcome: Event) -> Event:
-    """Wait for the turn of a recorded outcome, and return it with its large value loaded."""
+    """Wait until a recorded outcome is next in journal order, and return it with its large value loaded."""
     if outcome.value is not None and has_large_value(outcome.value):
         outcome = outcome._replace(value=await fetched(attempt, branch, outcome.value))
     if not attempt.journal.replayed(branch, position):
@@ -98,15 +132,25 @@ async def replay_outcome(attempt: Attempt, branch: Branch, position: str, outcom
 
 
 def load(
-    attempt: Attempt, key: str, what: str, codec: Callable[[D], T], data: D, declared: Codec[Any] | None = None
+    attempt: Attempt, key: str, what: str, decode_data: Callable[[D], T], data: D, declared: Codec[Any] | None = None
 ) -> T:
-    """Return stored data, decoded as its current type. A `declared` type is compared with the one that wrote it.
+    """Decode stored data as its current type, and stop the run with a mismatch if it no longer fits.
+
+    The run does not fail, so a deploy that repairs the type lets it continue.
+
+    Args:
+        attempt: the attempt whose code receives the value.
+        key: the position of the value, or `INPUT`, for the report of a mismatch.
+        what: how messages name the value, such as "input of the run".
+        decode_data: returns the value for `data`, or raises any exception.
+        data: the stored data.
+        declared: the value's declared type. If given, it is also checked for renamed fields and removed classes.
 
     Raises:
-        Unwind: it does not fit any more; the run is stopped before any further effect, and does not end.
+        Unwind: the data does not fit, and the run has stopped before any further effect.
     """
     try:
-        value = codec(data)
+        value = decode_data(data)
     except Exception as error:  # noqa: BLE001 - a type of the user's may raise anything
         attempt.stop_for_mismatch(misfit(key, what, error))
         raise Unwind from None
@@ -120,22 +164,30 @@ def load(
 
 
 async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: OperationCall) -> Recorded | None:
-    """Take the reusable record that matches a call, and record its outcome at the new position if it has one."""
+    """In a retry, take and return the record of the same call in an earlier attempt; None if there is none.
+
+    If the record has an outcome, that is recorded at the new position before this returns. Each record is taken once.
+    """
     if not attempt.history.reusable:
         return None
     await attempt.pass_boundary(branch, durable=False)
+    # The hosted code has departed from the earlier attempt. With the old approval, the step that was approved would be
+    # executed a second time.
     if call.kind == "request" and host_of(position) in attempt.matcher.diverged:
-        return None  # the step that it approved would be executed a second time
-    found = attempt.matcher.take_moved_answer(position, call) if call.kind == "request" else None
-    if found is not None:
+        return None
+    reusable = attempt.matcher.take_moved_answer(position, call) if call.kind == "request" else None
+    if reusable is not None:
         attempt.write_buffer.require_format(STABLE_REPLAY)
-    if found := found or attempt.matcher.take_reusable(position, call):
-        await record_reused(attempt, branch, position, found)
-    return found
+    if reusable := reusable or attempt.matcher.take_reusable(position, call):
+        await record_reused(attempt, branch, position, reusable)
+    return reusable
 
 
 async def record_reused(attempt: Attempt, branch: Branch, position: str, reused: Recorded) -> None:
-    """Record the outcome of a reused record at a position, if it has one."""
+    """Record the outcome of a reused record at its new position, and wait until the branch may receive it.
+
+    If the record has no outcome, nothing is written.
+    """
     if attempt.caller.generated_values is not None:
         attempt.caller.generated_values.note_reuse(position, reused)
     if reused.completed is None:
@@ -143,13 +195,15 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
     _note_reuse(attempt, position, reused)
     if has_large_value(reused.completed.value):
         reused.set_value(await fetched(attempt, branch, reused.completed.value))
-    # No start time, so that a reader of the journal knows that nothing was executed here.
-    last = reused.completed
-    entry = c.Entry(last.type, position, reused.name, reused.stored_digest, None, last.value, title=last.title)
+    # The entry has no start time, which shows a reader of the journal that nothing was executed here.
+    outcome = reused.completed
+    entry = c.Entry(outcome.type, position, reused.name, reused.stored_digest, None, outcome.value, title=outcome.title)
+    # The call has lost a race before. Its outcome is available at once now, so it would beat a sleep that starts again.
+    # Wait until another branch wins and stops this one.
     if reused.details.lost_race and not branch.is_stopped and branch.hold_back():
-        with suppress(BranchStopped):  # it loses again, even against a sleep that begins anew
+        with suppress(BranchStopped):
             await attempt.scheduler.wait_on(branch, Wait())
-    await attempt.outcome_queue.await_old_turn(branch, last)
+    await attempt.outcome_queue.await_old_turn(branch, outcome)
     await attempt.journal.conclude(branch, entry)
 
 
