@@ -1,9 +1,22 @@
-"""Compares a call with the records: the one at its position, and those of earlier attempts. It has no effects.
+"""Decides which record belongs to a call: the one at its position, or one that an earlier attempt left.
 
-Changed code may replace a step that has only failed, and ask an open question in other words.
+In a replay, the record at a call's position must be that call's. If it is not, the code has changed, and
+`Matcher.compare` returns a `Conflict`. Changed code may replace a step that has only failed, and may ask an open
+question in other words; any other conflict stops the run.
 
-A retry executes again what failed. What the code did after it saw the failure may differ now, so those records lose
-their positions. But if the code repeats such a call, its effect has already happened, and it is not executed again.
+A retry executes again what failed, so the code after the failure may take another path, and its records lose their
+positions. They go into two pools of `History`. A *reusable* record is one whose effect may have happened, so the same
+call takes its outcome at any position. An *undone* record is a step without a valid outcome, so the same call executes
+it again under its old idempotency key. A false match skips an effect and a false mismatch repeats one, so a person
+decides about an uncertain `Match`.
+
+A record is *provisionally matched* if it was given to a call with other arguments, because of `ignore_changes` or a
+person's ``accept``. Suppose the journal has ``send("Hi")``, and new code calls ``send("Hello")`` there with that
+argument ignored. If the code later calls ``send("Hi")`` after all, the record went to the wrong call, and a person
+decides.
+
+An *interrupted* step is one that was running when its worker stopped. This module changes only memory;
+`operations/matching/recorded_calls.py` acts on its answers.
 """
 
 from __future__ import annotations
@@ -66,15 +79,19 @@ __all__ = [
 
 
 class Matcher:
-    """Gives the records to the calls of one pass. `accounting.py` finds those that no call claims.
+    """Assigns records to the calls of one pass. `core/accounting.py` finds the records that no call claims.
 
     Attributes:
-        new_calls: by position, the calls without a record that wait until all records are claimed.
-        replaced: positions at which changed code replaced an operation that had started.
-        diverged: the `ctx.host` positions whose code has departed from the attempt whose records it may reuse.
-        provisional: the records that stand for a changed call, until the code makes the call that they are of.
-        loose: how many calls have kept their records despite an ignored argument or another duration.
-        recalled: the positions of the lent records whose own call came later, and of those calls.
+        new_calls: the calls without a record, by position. They must wait until all records are claimed.
+        replaced: the positions at which changed code has replaced an operation that had started.
+        diverged: the position of each `ctx.host` whose code has taken another path than in the earlier attempt. Its
+            requests do not reuse earlier answers.
+        provisional: the provisionally matched records whose own call has not come, by (kind, name, digest of the
+            arguments).
+        _ever_provisional: the same, including those whose own call has come.
+        loose: how many calls have kept their records although an ignored argument or a sleep's duration has changed.
+            The fewer, the better the code fits the journal.
+        recalled: the positions at which a provisional match has proved wrong: those of the record and of its own call.
     """
 
     def __init__(self, caller: Caller) -> None:
@@ -88,7 +105,12 @@ class Matcher:
         self.recalled: set[str] = set()
 
     def compare(self, position: str, call: OperationCall) -> Recorded | Conflict | None:
-        """Claim the record at a position. Return it if it matches the call, and None if the call is new there."""
+        """Claim the record at a position, and compare it with the call that the code makes there.
+
+        Returns:
+            The record if the call may use it, a `Conflict` if it belongs to another call, or None if the call is new
+            there.
+        """
         cursor = self._caller.cursor
         recorded = self._history.recorded.get(position)
         has_provisional_match = bool(self.provisional) and self._revoke_provisional(position, call, recorded)
@@ -100,7 +122,7 @@ class Matcher:
         if recorded.borrowed is not None:
             self.match_provisionally(recorded.borrowed)
         if recorded.is_attention:
-            return None  # it only asks about this call
+            return None  # The record is not an operation, but a question to a person about this call.
         if not call.has_name_of(recorded):
             return self._judge_other_call(call, recorded, None)
         parts = call.differing(recorded)
@@ -111,12 +133,18 @@ class Matcher:
             return recorded
         return self._judge_other_call(call, recorded, parts)
 
-    def _revoke_provisional(self, position: str, call: OperationCall, here: Recorded | None) -> bool:
-        """Return whether another call has got the record of this one, and note whether that was a mistake."""
+    def _revoke_provisional(self, position: str, call: OperationCall, at_position: Recorded | None) -> bool:
+        """Return whether this call's own record was provisionally matched to another call.
+
+        If the journal has a second record of the call at its position, that match did no harm, and is forgotten.
+        Otherwise both positions are added to `recalled`.
+        """
         key = self._provisional_key(call)
         if key is None:
             return False
-        has_second_record = here is not None and here.name == call.name and call.differing(here) is None
+        has_second_record = (
+            at_position is not None and at_position.name == call.name and call.differing(at_position) is None
+        )
         if has_second_record:
             del self.provisional[key]
         else:
@@ -124,6 +152,7 @@ class Matcher:
         return True
 
     def _note_same_call(self, position: str, call: OperationCall, recorded: Recorded) -> None:
+        """Confirm the generated values that led to a matching call, and count a sleep whose duration was edited."""
         caller = self._caller
         if caller.generated_values is not None:
             caller.generated_values.confirm(position, recorded)
@@ -132,13 +161,20 @@ class Matcher:
             self.loose += 1
 
     def _excuse_arguments(self, call: OperationCall, recorded: Recorded, *, may_borrow: bool) -> bool:
-        """Let a call keep its record despite other arguments, if that is safe. Return whether it is."""
+        """Let a call keep its record despite other arguments if that is safe, and return whether it is.
+
+        It is safe for an interrupted step of the same code, and if only arguments in `ignore_changes` differ. The
+        second case is a provisional match. `may_borrow` is False to forbid that, for a call whose own record is
+        elsewhere.
+        """
         is_edited = not self._caller.has_written(recorded)
         if recorded.is_interrupted and not is_edited:
-            return True  # the code is not deterministic; the step runs again, with a warning
+            # The same code has passed other arguments, so it is not deterministic. The step runs again, with a warning.
+            return True
         if not (may_borrow and call.ignores_changes(recorded)):
             return False
-        if self._was_made_before_retry(call):  # so it is another call, which has moved here
+        # The call has a record of its own from an earlier attempt, so it is another call that has moved here.
+        if self._was_made_before_retry(call):
             self.recalled.add(recorded.position)
             return False
         if is_edited:
@@ -149,7 +185,10 @@ class Matcher:
     def _judge_other_call(
         self, call: OperationCall, recorded: Recorded, parts: dict[str, Any] | None
     ) -> Recorded | Conflict:
-        """Return the record of another call if a person has accepted it for this one, and else the conflict."""
+        """Return another call's record if a person has accepted it for this call, and otherwise a `Conflict`.
+
+        `parts` are the arguments that differ; None if the kind or the name differs.
+        """
         if self._is_accepted(call, recorded):
             return self.match_provisionally(recorded)
         if recorded.is_interrupted:
@@ -158,6 +197,7 @@ class Matcher:
         return Conflict(recorded, parts, recorded.is_tentative and call.may_replace(recorded) and is_from_other_code)
 
     def _is_accepted(self, call: OperationCall, recorded: Recorded) -> bool:
+        """Return whether a person has accepted a record for this call, and that answer still holds."""
         if recorded.kind != call.kind or not call.is_accepted(recorded):
             return False
         # Until the run has acted on an accept, it lapses if the code may still make the recorded call.
@@ -165,96 +205,145 @@ class Matcher:
         return not (is_unused and is_still_called(recorded, call, self._caller))
 
     def _may_displace(self, interrupted: Recorded, call: OperationCall) -> bool:
-        """Return whether a call may take the position of an interrupted step, whose key then follows its own call."""
+        """Return whether a call may take the position of an interrupted step.
+
+        That step then keeps its idempotency key for when its own call comes. For example, a deploy inserts ``log()``
+        before an interrupted ``charge()``. If the code still mentions ``charge``, ``log`` takes the position. If it
+        does not, ``log`` may be ``charge`` under a new name, and a person decides. A wrong True would run the
+        interrupted step again under a new key.
+        """
         if not interrupted.digest:
-            return False  # its own call could not be recognized
+            return False  # Without a digest, the step's own call could not be recognized at another position.
         if interrupted.name == call.name:
-            return interrupted.code is None  # in a retry, which asks before it executes the call
+            # A record without a code version was inherited by a retry, which asks before it executes the call.
+            return interrupted.code is None
         if self._caller.has_written(interrupted) or self._history.undone.interrupted(call.name, interrupted.position):
             return True
         has_key_elsewhere = any(
-            one.name == call.name and one.is_interrupted for one in self._caller.cursor.unclaimed.values()
+            record.name == call.name and record.is_interrupted for record in self._caller.cursor.unclaimed.values()
         )
         return not has_key_elsewhere and self._caller.may_call(interrupted, call)
 
     def _was_made_before_retry(self, call: OperationCall) -> bool:
-        pools, whole = (self._history.undone, self._history.reusable), next(call.spelled_digests())
-        return any(any(one.with_arguments(call.name, whole, call.kind)) for one in pools)
+        """Return whether an earlier attempt has left a record of this call with exactly these arguments."""
+        pools, arguments_digest = (self._history.undone, self._history.reusable), next(call.spelled_digests())
+        return any(any(pool.with_arguments(call.name, arguments_digest, call.kind)) for pool in pools)
 
     def _provisional_key(self, call: OperationCall) -> Hashable | None:
-        keys = ((call.kind, call.name, whole) for whole in call.spelled_digests()) if self.provisional else ()
+        """Return the key under which `provisional` has this call's own record; None if it is not there."""
+        keys = (
+            ((call.kind, call.name, arguments_digest) for arguments_digest in call.spelled_digests())
+            if self.provisional
+            else ()
+        )
         return next(filter(self.provisional.__contains__, keys), None)
 
     def match_provisionally(self, recorded: Recorded) -> Recorded:
-        """Let a record stand for a changed call, and return it."""
+        """Note that a record was given to a changed call, and return the record.
+
+        Only steps and child runs that may have had an effect are tracked, because repeating any other does no harm.
+        """
         if recorded.is_call and recorded.may_have_effect:
             self.provisional[_call_of(recorded)] = self._ever_provisional[_call_of(recorded)] = recorded
         return recorded
 
     def take_provisional(self, call: OperationCall) -> Match | None:
-        """Return the record of this very call if another call has got it, once."""
-        found = self.provisional.pop(self._provisional_key(call), None)
-        return None if found is None else Match(found, MatchResult.CHANGED, "its record was given to another call")
+        """Remove and return this call's own record, as an uncertain match, if another call has received it."""
+        recorded = self.provisional.pop(self._provisional_key(call), None)
+        return (
+            None if recorded is None else Match(recorded, MatchResult.CHANGED, "its record was given to another call")
+        )
 
     def hosted_edit_of(self, missing: Recorded) -> Edit | None:
-        """Return the smallest edit that explains an unclaimed hosted record, whose position derives from arguments."""
+        """Return the smallest edit that explains why no call has claimed a record in a `ctx.host`; None if none does.
+
+        A hosted position derives from the call's arguments, so an edited call shows up as a new call of the same name.
+        The edit is used for the advice in the mismatch, which names the arguments to ignore.
+        """
         host = group_of(missing.position) if host_of(missing.position) and missing.kind in ("step", "child") else None
-        calls = (one for at, one in self.new_calls.items() if group_of(at) == host and one.name == missing.name)
-        edits = (edit for one in calls if (edit := edit_of(missing, one)).names - {*edit.ignored} and edit.decorator)
+        calls = (
+            call
+            for position, call in self.new_calls.items()
+            if group_of(position) == host and call.name == missing.name
+        )
+        edits = (edit for call in calls if (edit := edit_of(missing, call)).names - {*edit.ignored} and edit.decorator)
         return min(edits, key=lambda edit: len(edit.names), default=None)
 
     def forget_new_calls(self) -> None:
-        """Note that all records are claimed, so that those calls begin."""
+        """Clear `new_calls`, once all records are claimed and those calls may begin."""
         self.new_calls.clear()
 
     def replace(self, position: str) -> None:
-        """Settle a conflict in favour of the call."""
+        """Settle the conflict at a position in favor of the new call."""
         self.replaced.add(position)
         self._history.replace(position)
 
     # ------------------------------------------------------------ after a retry
 
     def find_undone(self, call: DescribedStep) -> Match | None:
-        """Return the step without a result that a call executes again. The call keeps its idempotency key."""
-        here = _best_match(self._history.undone.at(call.position), call)
-        if here is not None and here.match_result is MatchResult.SAME:
-            return here
+        """Return the undone step that a call executes again, and whose idempotency key it keeps; None if there is none.
+
+        In order of preference, that is a certain match at the call's position, a record with no visible difference at
+        any position, an uncertain match at the call's position, or a record that differs only in ignored arguments.
+        """
+        in_place = _best_match(self._history.undone.at(call.position), call)
+        if in_place is not None and in_place.match_result is MatchResult.SAME:
+            return in_place
         moved = _best_match(_equal_records(self._history.undone, call), call)
         if moved is not None and moved.match_result >= MatchResult.ALIKE:
             return moved
-        failed = (one for one in self._history.undone.at(call.position) if one.name == call.name)
-        others = chain(failed, self._history.undone.interrupted(call.name, call.position))
-        return here or next((Match(one, MatchResult.ALIKE) for one in others if call.ignores_changes(one)), None)
+        failed = (record for record in self._history.undone.at(call.position) if record.name == call.name)
+        candidates = chain(failed, self._history.undone.interrupted(call.name, call.position))
+        return in_place or next(
+            (Match(record, MatchResult.ALIKE) for record in candidates if call.ignores_changes(record)), None
+        )
 
     def find_reusable(self, call: DescribedStep) -> Match | None:
-        """Return the record whose outcome is, or may be, that of a call. Return None if the call must be executed."""
+        """Return the reusable record whose outcome is, or may be, that of a step's call; None if the call must run.
+
+        The record stays in the pool. Unless the match is `MatchResult.SAME`, a person must decide.
+        """
         reusable = self._history.reusable
-        found = _best_match(chain(reusable.at(call.position), _equal_records(reusable, call)), call)
+        match = _best_match(chain(reusable.at(call.position), _equal_records(reusable, call)), call)
         failed = self._failed_before(call)
-        if found is not None and found.match_result is MatchResult.SAME:
+        if match is not None and match.match_result is MatchResult.SAME:
             return (
-                found._replace(match_result=MatchResult.ALIKE)
-                if _may_be_lookalike(call, found.recorded, failed)
-                else found
+                match._replace(match_result=MatchResult.ALIKE)
+                if _may_be_lookalike(call, match.recorded, failed)
+                else match
             )
-        is_weak = found is None or found.match_result is MatchResult.CHANGED
+        is_weak = match is None or match.match_result is MatchResult.CHANGED
         if is_weak and failed is not None:
-            return None  # the failed call explains it better
+            return None  # The call more likely repeats the failed step, which the retry is meant to execute.
         if is_weak:
-            found = _best_match(chain(reusable.at(call.position), _similar_records(reusable, call)), call)
-        failure = None if found is None else found.recorded.failure
+            match = _best_match(chain(reusable.at(call.position), _similar_records(reusable, call)), call)
+        # If the uncertain record is a failure that may be retried, executing the call is safe in either case.
+        failure = None if match is None else match.recorded.failure
         is_tried_again = failure is not None and not failure.get("terminal")
-        return None if is_tried_again else found
+        return None if is_tried_again else match
 
     def _failed_before(self, call: DescribedStep) -> Recorded | None:
-        """Return the undone step from which nothing visibly separates a call."""
+        """Return the undone step that does not visibly differ from a call; None if there is none."""
         undone = self.find_undone(call)
         return undone.recorded if undone is not None and undone.match_result >= MatchResult.ALIKE else None
 
     def take_key(self, call: DescribedStep, recorded: Recorded | None, root: str) -> tuple[str | None, Recorded | None]:
-        """Return the idempotency key that a step had before, anywhere, and the record whose digest it has to keep.
+        """Choose the idempotency key of a step that is about to be executed.
 
-        If a different step was called at its position, the two must not share a key.
+        A call keeps the key that it had in an earlier attempt, even at another position. But if a different call has
+        used the key of this position, the two must not share it. For example, ``pay(5)`` failed at position 1 under the
+        key ``ROOT:1``. A retry that calls ``pay(5)`` at position 3 uses ``ROOT:1`` again, whereas ``pay(6)`` at
+        position 1 gets ``ROOT:1~DIGEST``. With a wrong key, the other system would either repeat the payment or ignore
+        it.
+
+        Args:
+            call: the step's call.
+            recorded: its unfinished record, if it has begun before.
+            root: the prefix of the run's keys.
+
+        Returns:
+            The key, or None for the usual one that derives from the position. And the record whose digest the call's
+            new records must keep, or None.
         """
         if recorded is not None and not recorded.is_interrupted:
             return _key_of(recorded, root), recorded
@@ -264,7 +353,8 @@ class Matcher:
             is_variant = any(undone.digest == variant.digest for variant in call.identify().variants)
             keeps_digest = is_variant or call.ignores_changes(undone)
             return _key_of(undone, root), undone if keeps_digest else None
-        if recorded is None and self._caller.workflow._is_task:  # it has one call, whatever defaults a deploy adds
+        # A task makes only one call, so any undone step here is that call, whatever defaults a deploy has added.
+        if recorded is None and self._caller.workflow._is_task:
             recorded = next(reversed(self._history.undone.at(call.position)), None)
         if recorded is not None:
             return _key_of(recorded, root), None
@@ -274,11 +364,14 @@ class Matcher:
         return f"{root}:{call.position}~{digest_of(text.encode())[:8]}", None
 
     def _take_undone(self, call: DescribedStep, interrupted: Recorded | None, root: str) -> Recorded | None:
-        """Take the undone step that a call executes again, unless the call was interrupted under another key."""
-        found = self.find_undone(call) if self._history.undone else None
-        if found is None:
+        """Remove and return the undone step that a call executes again.
+
+        Returns None if there is none, or if the call was `interrupted` under another key, which it then keeps.
+        """
+        match = self.find_undone(call) if self._history.undone else None
+        if match is None:
             return None
-        undone = found.recorded
+        undone = match.recorded
         if interrupted is not None and _key_of(interrupted, root) != _key_of(undone, root):
             return None
         self._history.undone.remove(undone)
@@ -287,69 +380,88 @@ class Matcher:
         return undone
 
     def take_reusable(self, position: str, call: OperationCall) -> Recorded | None:
-        """Take the reusable record of a call other than that of a step."""
+        """Remove and return the reusable record of a call; None if there is none. For steps, see `find_reusable`."""
         reusable = self._history.reusable
-        found = reusable.take(position, call.kind, call.name, call.digest, call.can_reuse)
-        if found is None:
-            others = reusable.with_arguments(call.name, call.fingerprint.arguments, call.kind)
-            others = reusable.with_name(call.kind, call.name) if call.has_unstable_digest() else others
-            found = next(filter(call.can_reuse, chain(others, runs_of_other_code(self._caller, call))), None)
-            if found is not None:
-                reusable.remove(found)
-        return found
+        record = reusable.take(position, call.kind, call.name, call.digest, call.can_reuse)
+        if record is None:
+            # The digest may have changed although the call is the same, so let the call examine similar records.
+            candidates = reusable.with_arguments(call.name, call.fingerprint.arguments, call.kind)
+            candidates = reusable.with_name(call.kind, call.name) if call.has_unstable_digest() else candidates
+            record = next(filter(call.can_reuse, chain(candidates, runs_of_other_code(self._caller, call))), None)
+            if record is not None:
+                reusable.remove(record)
+        return record
 
     def take_moved_answer(self, position: str, call: OperationCall) -> Recorded | None:
-        """Take the oldest message or answer for the same request in the same branch, if its position has changed."""
-        history, branches = self._history, parts(position)[1::2]
+        """Remove and return the oldest answer or message that the same request got at another position of its branch.
+
+        Returns None if there is none, or if a person's answer may have been about other work; see `_is_next`.
+        """
+        history, branch_numbers = self._history, parts(position)[1::2]
         requests = history.reusable.with_name(call.kind, call.name)
-        found = next((one for one in requests if parts(one.position)[1::2] == branches and call.can_reuse(one)), None)
-        if found is None or found.position == position or not (call.name == "message" or _is_next(history, found)):
+        answer = next(
+            (
+                request
+                for request in requests
+                if parts(request.position)[1::2] == branch_numbers and call.can_reuse(request)
+            ),
+            None,
+        )
+        if answer is None or answer.position == position or not (call.name == "message" or _is_next(history, answer)):
             return None
-        history.reusable.remove(found)
-        return found
+        history.reusable.remove(answer)
+        return answer
 
     def note_divergence(self, position: str) -> None:
         """Mark hosted code as diverged if it has a step where another step's outcome is still reusable."""
-        if (host := host_of(position)) and any(one.failure is None for one in self._history.reusable.at(position)):
+        if (host := host_of(position)) and any(
+            record.failure is None for record in self._history.reusable.at(position)
+        ):
             self.diverged.add(host)
 
     def find_cut_off(self, position: str, call: OperationCall) -> Match | None:
-        """Return the at-most-once step of unknown outcome that a call may repeat with other arguments."""
+        """Return an uncertain match if the same at-most-once step was cut off at this position, with other arguments.
+
+        Such a step may have had its effect, so the new call is not executed without asking.
+        """
         for step in self._history.reusable.at(position):
             if step.is_in_doubt and step.name == call.name:
                 return Match(step, MatchResult.CHANGED, "that was cut off, and had other arguments")
         return None
 
     def take_accepted(self, position: str, call: OperationCall, digest: str) -> Recorded:
-        """Take the completed record that a person has accepted for a call.
+        """Remove and return the completed record with this digest, which a person has accepted for an uncertain call.
 
         Raises:
-            InvalidValueError: another call has taken it.
+            InvalidValueError: another call has taken the record meanwhile.
         """
         accepted = self._history.reusable.take(position, call.kind, call.name, digest)
         accepted = accepted or self._ever_provisional.get((call.kind, call.name, parse_fingerprint(digest).arguments))
         if accepted is None or accepted.completed is None:
-            what = f"the outcome that was accepted for {call.kind} {call.name!r}"
-            raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))
+            subject = f"the outcome that was accepted for {call.kind} {call.name!r}"
+            raise InvalidValueError(subject, (("$", "was given to another call meanwhile; retry the run"),))
         is_same_call = accepted.fingerprint.arguments in call.spelled_digests()
         return accepted if is_same_call else self.match_provisionally(accepted)
 
 
 def _key_of(recorded: Recorded, root: str) -> str:
+    """Return the idempotency key that a recorded step had."""
     return recorded.key or f"{root}:{recorded.position}"
 
 
-def _call_of(one: Recorded) -> tuple[str, str | None, str]:
-    return one.kind, one.name, one.fingerprint.arguments
+def _call_of(recorded: Recorded) -> tuple[str, str | None, str]:
+    """Return the key of a record in `Matcher.provisional`."""
+    return recorded.kind, recorded.name, recorded.fingerprint.arguments
 
 
-def _equal_records(reusable: ReusableRecords, call: DescribedStep) -> Iterable[Recorded]:
+def _equal_records(pool: ReusableRecords, call: DescribedStep) -> Iterable[Recorded]:
+    """Yield the records that have the call's digest, or one that another release or deploy gave the same call."""
     name, identity = call.name, call.identify()
     for variant in (identity, *identity.variants):
-        yield from reusable.with_digest(name, variant.digest)
-    if reusable.has_old_steps:
-        for whole in dict.fromkeys(identity.arguments.old_digests):
-            yield from reusable.with_arguments(name, whole)
+        yield from pool.with_digest(name, variant.digest)
+    if pool.has_old_steps:
+        for old_digest in dict.fromkeys(identity.arguments.old_digests):
+            yield from pool.with_arguments(name, old_digest)
 
 
 def _similar_records(reusable: ReusableRecords, call: DescribedStep) -> Iterable[Recorded]:
@@ -357,42 +469,62 @@ def _similar_records(reusable: ReusableRecords, call: DescribedStep) -> Iterable
     identity = call.identify()
     yield from reusable.with_arguments(call.name, identity.arguments.digest)
     yield from reusable.with_other_parts(call.name, identity.fingerprint)
-    if identity.arguments.has_legacy_digest:  # an old digest of them may be any
+    # Release 0.2.0 with other libraries may have given these arguments any digest, so no index helps.
+    if identity.arguments.has_legacy_digest:
         yield from reusable
 
 
 def _may_be_lookalike(call: DescribedStep, succeeded: Recorded, failed: Recorded | None) -> bool:
-    """Return whether a call that failed here and an equal one elsewhere may belong to objects that look alike."""
+    """Return whether a matching record may belong to another object with the same attributes.
+
+    Suppose ``a.send()`` failed at position 1 and ``b.send()`` succeeded at position 2, and the two objects look equal.
+    Without this check, the retry would give the result of ``b`` to ``a``.
+    """
     has_failed_here = failed is not None and failed.position == call.position
     return has_failed_here and succeeded.position != call.position and call.identify().has_objects
 
 
 def _best_match(records: Iterable[Recorded], call: DescribedStep) -> Match | None:
+    """Return the first of the records that match a step's call most closely; None if all are of other calls."""
     best: Match | None = None
-    for one in records:
-        if (one.kind, one.name) == ("step", call.name):
-            match_result = call.identify().match_result(one, in_place=one.position == call.position)
-            if match_result > (MatchResult.OTHER if best is None else best.match_result):
-                best = Match(one, match_result)
-            if match_result is MatchResult.SAME:
+    for record in records:
+        if (record.kind, record.name) == ("step", call.name):
+            result = call.identify().match_result(record, in_place=record.position == call.position)
+            if result > (MatchResult.OTHER if best is None else best.match_result):
+                best = Match(record, result)
+            if result is MatchResult.SAME:
                 break
     return best
 
 
 def _is_next(history: History, answer: Recorded) -> bool:
-    """Return whether the code has repeated the calls that led to an answer. If not, it may be about something else."""
+    """Return whether the retry has repeated all steps and child runs that came just before an answer.
+
+    Suppose the failed attempt ran ``draft(1)`` and got an approval, and the retry runs ``draft(2)`` instead. The
+    approval was for the first draft, so it must be asked again. In a `ctx.host` the order of calls is unknown, so the
+    result is always False. A wrong False only asks a person twice.
+    """
     since, until = parts(history.reusable.last_taken), parts(answer.position)
+    # Look back as far as the last reused record, or to the start if that did not come before the answer.
     since = since if since < until and not is_beside(history.reusable.last_taken, answer.position) else ()
-    skipped = (one.position for one in (*history.reusable, *history.undone) if one.kind in ("step", "child"))
-    is_skipped = any(since < parts(at) < until and not is_beside(at, answer.position) for at in skipped)
-    return not (is_skipped or host_of(answer.position))
+    unclaimed_positions = (
+        record.position for record in (*history.reusable, *history.undone) if record.kind in ("step", "child")
+    )
+    has_skipped_call = any(
+        since < parts(position) < until and not is_beside(position, answer.position) for position in unclaimed_positions
+    )
+    return not (has_skipped_call or host_of(answer.position))
 
 
 def is_edit_of(call: OperationCall, recorded: Recorded) -> bool:
-    """Return whether a hosted call may keep a record whose position derives from other arguments."""
+    """Return whether a new call in a `ctx.host` is a safely edited form of a recorded one, and may take its position.
+
+    A hosted position derives from the call's arguments, so even a harmless edit, such as a new field with a default,
+    moves the call away from its record. `hosting/renumbering.py` moves it back.
+    """
     if (call.kind, call.name) != (recorded.kind, recorded.name):
         return False
     if call.kind == "step" and call.fingerprint.arguments == recorded.fingerprint.arguments:
-        return False  # an equal call of another task
+        return False  # With equal arguments nothing was edited, so this is an identical call of another task.
     is_same = call.differing(recorded) is None or call.ignores_changes(recorded)
     return is_same or (recorded.is_tentative and call.may_replace(recorded))

@@ -1,4 +1,14 @@
-"""Describes a call: what its record keeps, so that a later pass or attempt can recognize it."""
+"""Describes the calls that a workflow makes, so that a later pass or attempt can recognize them.
+
+`OperationCall` is the interface through which `compare.py` asks any call whether a record is its own. `DescribedStep`
+implements it for steps, and the operations package does so for child runs, requests and sagas. `Caller` holds what all
+calls of one pass depend on. This module also re-exports the digest functions that the rest of the runtime needs.
+
+A *spelling* is a way to pass the same arguments: ``pay("ann", 5)`` and ``pay("ann", cents=5)`` have different digests,
+but are the same call. A *part* is a single argument or field, named by a path such as ``order.amount``. After a retry,
+a record that has lost its position is *reusable* if a call may take its outcome, and *undone* if its step failed and is
+to be executed again.
+"""
 
 from __future__ import annotations
 
@@ -75,30 +85,46 @@ __all__ = [
 ]  # fmt: skip
 
 CallArguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
+"""The ``(args, kwargs)`` of a call."""
 
 
 @lru_cache(maxsize=256)
 def _is_foreign(variable: contextvars.ContextVar[Any]) -> bool:
+    """Return whether a context variable belongs to the user or a library, and not to osprotocol."""
     return not variable.name.startswith("osprotocol_")
 
 
 class Commits(Protocol):
-    """The writes of a pass. `seen` is 0 until its code depends on one."""
+    """The part of `WriteBuffer` that `Caller` reads.
+
+    Attributes:
+        seen: the number of the newest commit that the code depends on; 0 until there is one.
+    """
 
     seen: int
 
 
 @dataclass(slots=True)
 class Caller:
-    """One pass through a run's code: what its calls depend on besides their arguments.
+    """What the calls of one pass depend on besides their arguments.
 
     Attributes:
-        variables: the context variables with which the code began.
-        hosting: is set in the tasks of a `ctx.host`.
-        draws: None until the code draws a value.
-        has_read_new_id: the run is a retry or fork, and its code has read `ctx.id`.
-        inherited_closure: a step, such as a lambda or a method, whose outcome the pass has from another run.
-        reload_input: returns the arguments of a task anew, if they are long and plain JSON.
+        workflow: the workflow whose function is running.
+        run_id: the id of the run.
+        history: the records of earlier passes and attempts.
+        cursor: how far this pass has replayed them.
+        commits: the writes of this pass.
+        variables: the context variables as they were when the workflow's function was called.
+        hosting: a context variable that is set in the tasks of a `ctx.host`.
+        generated_values: None until the code calls `ctx.uuid()`, `ctx.random()` or `ctx.now()`.
+        has_read_new_id: whether the run is a retry or fork and its code has read `ctx.id`, which differs from the id
+            that the earlier run's calls may contain.
+        inherited_closure: the name of the first step with a closure or a ``self`` whose outcome comes from another run.
+            It may have used that run's id, which deserves a warning.
+        reload_input: loads a task's arguments again from its stored input. Set only if that input is long and plain
+            JSON.
+        _scope: the cached `scope`.
+        _names: the cached names for `may_call`, by the name of the step that the search skipped.
     """
 
     workflow: Workflow[..., Any]
@@ -117,19 +143,26 @@ class Caller:
 
     @property
     def scope(self) -> Scope:
-        """What exists outside the run."""
+        """The variables that exist outside the run. Each use creates a new object until `identify` caches one."""
         return self._scope or Scope(self.workflow.function)
 
     def has_written(self, recorded: Recorded) -> bool:
-        """Return whether this very code has begun an operation."""
+        """Return whether a record was begun by this same version of the workflow's source."""
         return self.is_source_version(recorded.source_version)
 
     def is_source_version(self, source_version: str | None) -> bool:
-        """Return whether this is that code. With a `version`, the source has to be the same too, if it was recorded."""
+        """Return whether a recorded source version is that of the running code.
+
+        For a workflow that declares a version, the source must be the same too, unless only that version was recorded.
+        """
         return source_version in (self.workflow.code, self.workflow._source_version)
 
     def may_call(self, recorded: Recorded, besides: OperationCall) -> bool:
-        """Return whether the code still refers to the operation of a record, other than inside a new step."""
+        """Guess whether the code can still make a recorded call, by searching it for the operation's name.
+
+        For a request, the prompt is the name. The body of the step `besides` is not searched, because a step that calls
+        the old function directly does not make the recorded call. `used_names.py` says what follows from a wrong guess.
+        """
         self._names = self._names or {}
         if besides.name not in self._names:
             self._names[besides.name] = names_used(self.workflow.function, self.scope, besides.name)
@@ -140,25 +173,29 @@ class Caller:
 
     @unobserved
     def identify(self, definition: StepDefinition, arguments: Arguments) -> Identity:
-        """Return the identity of a step's call, from its function and its live arguments."""
+        """Return the `Identity` of a step's call, from its function and its arguments as they are at this moment."""
         scope, code = self.scope, None if self.workflow.version else self.workflow.code
-        if self.commits.seen or self.history.recorded or self.history.reusable:  # a run with one step needs it once
+        # A run with a single step needs the scope only once, so it is cached only after there are records.
+        if self.commits.seen or self.history.recorded or self.history.reusable:
             self._scope = scope
         return Identity(scope, code, definition, arguments, (self.own_variables(), self.run_id))
 
     def own_variables(self) -> list[tuple[str, Any]]:
-        """Return the context variables that the code has set. Those of a framework in `ctx.host` are ignored."""
-        found: list[tuple[str, Any]] = []
+        """Return the context variables that the workflow's code has set, as (name, value).
+
+        The list is empty inside `ctx.host`, where a framework sets variables of its own.
+        """
+        changed: list[tuple[str, Any]] = []
         if self.hosting.get() is not None:
-            return found
+            return changed
         initial = self.variables
         for variable in filter(_is_foreign, contextvars.copy_context()):
             if (value := variable.get()) is not initial.get(variable, initial):
-                found.append((variable.name, value))
-        return found
+                changed.append((variable.name, value))
+        return changed
 
     def begin_generated_values(self, state: RunState) -> GeneratedValues:
-        """Start counting the draws."""
+        """Create and return `generated_values`, when the code generates its first value."""
         self.generated_values = GeneratedValues(self.history, state)
         return self.generated_values
 
@@ -168,21 +205,30 @@ class Caller:
         return "" if self.generated_values is None else self.generated_values.checksum
 
     def note_new_id(self) -> None:
-        """Set `has_read_new_id`."""
+        """Note that the code of a retry or fork has read `ctx.id`."""
         self.has_read_new_id = True
 
     def note_plain_input(self, reload: Callable[[], CallArguments]) -> None:
-        """Set `reload_input`."""
+        """Note that a task's arguments can be loaded again from its input, with this function."""
         self.reload_input = reload
 
     def note_inherited_closure(self, step: str) -> None:
-        """Set `inherited_closure`."""
+        """Note the name of a step with a closure or a ``self`` whose outcome comes from another run."""
         self.inherited_closure = step
 
 
 @dataclass(slots=True, eq=False, repr=False)
 class OperationCall:
-    """The operation that the code calls at a position. Steps, child runs and requests extend it."""
+    """A call of an operation, which can be compared with the journal's records.
+
+    Steps, child runs and requests have subclasses. The defaults here suit an operation without arguments, which matches
+    any record of the same kind and name.
+
+    Attributes:
+        kind: the kind of its records, such as ``step``, ``child``, ``request`` or ``sleep``.
+        name: the name of the step or workflow, or the sort of request, such as ``approval``.
+        digest: its `Fingerprint` as stored text, or the duration of a sleep; None if it has neither.
+    """
 
     kind: str
     name: str
@@ -190,45 +236,48 @@ class OperationCall:
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """The fields of its digest."""
+        """The call's `digest`, parsed into its fields."""
         return parse_fingerprint(self.digest or "", self.name.startswith(START_STEP))
 
     @property
     def description(self) -> str:
-        """The operation in words."""
+        """The operation in words for messages, such as "step charge"."""
         return describe(self.kind, self.name)
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
-        """Return the arguments that differ from the recorded ones; None if none does."""
+        """Return the parts that differ from the record's, with their current values by path; None if the call matches.
+
+        The result can be empty although the call differs, so compare it with None.
+        """
         return None
 
     @property
     def step(self) -> StepDefinition | None:
-        """The step that it executes, directly or as a task."""
+        """The step that the call executes, directly or as a task; None for other operations."""
         return None
 
     def changed(self, recorded: Recorded) -> set[str] | None:
-        """Return the parameters whose arguments differ; None unless the record proves the others equal."""
+        """Return the names of the arguments that differ from the record's; None unless the others are proven equal."""
         return None
 
     def by_name(self) -> dict[str, Any]:
-        """Return the JSON data of its arguments, by parameter."""
+        """Return the JSON data of the call's arguments, by parameter name."""
         return {}
 
     def ignores_changes(self, recorded: Recorded) -> bool:
-        """Return whether a record differs only in arguments that `ignore_changes` names."""
+        """Return whether the call differs from a record, but only in arguments that its `ignore_changes` names."""
         step = self.step
         if step is None or not step.options.ignore_changes or recorded.kind != self.kind:
             return False
         names = self.changed(recorded)
-        return bool(names) and all(step.parameters.covers(step.options.ignore_changes, one) for one in names or ())
+        return bool(names) and all(step.parameters.covers(step.options.ignore_changes, name) for name in names or ())
 
     def differs_by_defaults(self, recorded: Recorded) -> bool:
-        """Return whether a record differs only in arguments that the caller may never have passed."""
+        """Return whether a record differs only in arguments that the caller may have left at their defaults."""
         return False
 
     def spelled_digests(self) -> Iterator[str]:
-        """Yield the digest of its arguments, and then those of the other ways to pass them."""
+        """Yield the digest of the arguments as they were passed, and then the digest of each other spelling."""
         yield self.fingerprint.arguments
 
     def has_name_of(self, recorded: Recorded) -> bool:
@@ -236,53 +285,62 @@ class OperationCall:
         return recorded.kind == self.kind and (recorded.name == self.name or self.had_name(recorded))
 
     def had_name(self, recorded: Recorded) -> bool:
-        """Return whether a record with another name is one of the same step."""
+        """Return whether a record with another name belongs to this step all the same."""
         return False
 
     def can_reuse(self, offered: Recorded) -> bool:
-        """Return whether a reusable record is the outcome of this call."""
+        """Return whether a retry may give this call the outcome of a reusable record."""
         return self.differing(offered) is None
 
     def may_replace(self, tentative: Recorded) -> bool:
-        """Return whether changed code may make this call in place of an operation that nothing depends on."""
+        """Return whether changed code may put this call in the place of a record on which nothing depends yet.
+
+        Such a record is a step that has only failed so far, or a request whose answer no code has seen.
+        """
         return tentative.kind != "request"
 
     def has_unstable_digest(self) -> bool:
-        """Return whether the same call may have had another digest before an upgrade, at any position."""
+        """Return whether an upgrade may have changed this call's digest, so that a lookup by digest is not enough."""
         return False
 
     def is_accepted(self, recorded: Recorded) -> bool:
-        """Return whether a person has accepted a record for this call."""
+        """Return whether a person has answered ``accept`` to use a record for this call."""
         return (self.name, self.digest) in recorded.accepted
 
     def show(self) -> dict[str, Any]:
-        """Return the arguments, for a person to decide by. Only their serialized form may be stored."""
+        """Return the arguments for a person to read.
+
+        Before storing the result, replace the arguments that `serialized` returns, since their fields may be encrypted.
+        """
         return {}
 
     def serialized(self) -> dict[str, Any]:
-        """Return the serialized form of those arguments that `show` and `differing` have in another form."""
+        """Return the arguments that the user's serializers write differently from `show`, in their serialized form."""
         return {}
 
     def mentions(self, text: str) -> bool:
-        """Return whether its data contains a lowercase text, in any case."""
+        """Return whether the call's data contains a text, ignoring case. The text must be in lowercase."""
         return text in repr(self.show()).lower()
 
     def load(self, outcome: str) -> object:
-        """Return the recorded outcome as the code would receive it.
+        """Return a recorded outcome as the code would receive it.
 
         Raises:
-            Exception: it does not fit the current type.
+            Exception: the outcome does not fit the current result type.
         """
         return outcome
 
 
 class DescribedStep(OperationCall):
-    """The call of a step. Its `digest` covers only the data in its arguments until `complete` is called.
+    """The call of a step.
+
+    At first, `digest` covers only the data in the arguments, which is enough for a replay. `complete` adds the more
+    expensive digests when the call turns out not to be replayed.
 
     Attributes:
-        copies: of its arguments, if they contain more than numbers and strings.
-        identity: once `identify` was called, and until the step executes.
-        names: of its arguments, for its records.
+        copies: the step's own copies of the arguments; None before they are made, and if all are positional scalars.
+        identity: the cached result of `identify`. It is dropped when the step begins to execute.
+        names: the argument names for the call's records; None before `complete`, and if there are no arguments.
     """
 
     __slots__ = ("arguments", "caller", "copies", "definition", "identity", "names", "position")
@@ -295,11 +353,12 @@ class DescribedStep(OperationCall):
         self.names: Mapping[str, Passing] | None = None
 
     def complete(self) -> None:
-        """Give a call that is not replayed the digest for its records, and copy its arguments."""
+        """Compute the full digest and the argument names for the call's records, and copy its arguments."""
         arguments, origin = self.arguments, self.definition.origin
         has_only_scalars = arguments.content is None
         if has_only_scalars and origin and not self.caller.own_variables():
-            # It has no surroundings, so this is what `Identity` would find at several times the cost.
+            # A plain function with scalar arguments captures nothing. `Identity` would compute the same digest at
+            # several times the cost.
             parts = arguments.parts()
             self.digest = arguments.digest + parts + format_origin(origin)
         else:
@@ -310,54 +369,65 @@ class DescribedStep(OperationCall):
             self.copies = copied(arguments.args, arguments.kwargs)
 
     def describe_data(self) -> None:
-        """As `complete`, but without an identity or copies: the records get only the digests of the arguments' data."""
+        """Compute the digests and names of the arguments for the records, but no identity and no copies."""
         parts = self.arguments.parts()
         self.digest = self.arguments.digest + parts
         self.names = names_of(self.arguments, self.definition.parameters, parts)
 
     def respell(self) -> None:
-        """Describe the call as an earlier attempt did, if that passed the same arguments in another way."""
+        """Adopt the spelling and the name under which an earlier attempt recorded this call, so that digests match.
+
+        If the failed attempt called ``pay("ann", 5)`` and the repaired code calls ``pay("ann", cents=5)``, the retry
+        would otherwise find no record, and pay again. The function's own name is tried too; see `had_name`.
+        """
         function_name = getattr(self.definition.function, "__name__", "")
         for name in dict.fromkeys((self.name, function_name)):
             spelling = self._earlier_spelling(name)
             if spelling is None:
                 continue
-            if spelling is not self.arguments:  # the function still gets them as the code passes them now
+            # Copy first, so that the function still gets the arguments as the code has passed them.
+            if spelling is not self.arguments:
                 self.copies = copied(self.arguments.args, self.arguments.kwargs)
                 self.identity = None
             self.name, self.arguments = name, spelling
             return
 
     def _earlier_spelling(self, name: str) -> Arguments | None:
-        """Return its arguments as an earlier attempt passed them to the step of a name; None if none did."""
+        """Return these arguments as an earlier attempt passed them to the step `name`; None if no attempt did."""
         history = self.caller.history
         pools = [pool for pool in (history.reusable, history.undone) if any(pool.with_name("step", name))]
         if not pools:
             return None
         for spelling in self._spellings():
-            found = next(chain(*(pool.with_arguments(name, spelling.digest) for pool in pools)), None)
-            if found is not None and self.has_name_of(found) and self.differing(found) is None:
+            record = next(chain(*(pool.with_arguments(name, spelling.digest) for pool in pools)), None)
+            if record is not None and self.has_name_of(record) and self.differing(record) is None:
                 return spelling
         return None
 
     @property
     def original_arguments(self) -> CallArguments:
-        """Its arguments as they were at the call, whatever other branches do to them later."""
+        """The arguments as they were at the call, whatever other branches do to them later."""
         return self.copies or (self.arguments.args, self.arguments.kwargs)
 
     def identify(self) -> Identity:
-        """Return its identity, computed once from its function and its live arguments."""
+        """Return the call's `Identity`, which is computed on first use."""
         if self.identity is None:
             self.identity = self.caller.identify(self.definition, self.arguments)
         return self.identity
 
     def describe_as(self, definition: StepDefinition, arguments: Arguments) -> None:
-        """Describe it as the call of another function that does the same."""
+        """Describe the call by an equivalent definition and arguments, such as those that an old release recorded."""
         self.definition, self.arguments = definition, arguments
         self.name, self.digest = definition.options.name, arguments.digest
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
-        # Of a step that was interrupted under a release up to 0.3.0, only the name is known.
+        """Return the parts that differ from the record's, by paths with parameter names; None if the call matches.
+
+        Another spelling is no difference. Two differences outside the arguments are reported too: ``function`` if an
+        edit has replaced the lambda or object of an interrupted step, and ``closure`` if the record comes from an
+        earlier run and the closure contains the id of this run.
+        """
+        # Releases up to 0.3.0 recorded only the name of an interrupted step, so there is nothing to compare.
         parts = None if recorded.digest is None else self.arguments.differing(recorded.fingerprint)
         if parts is not None:
             return None if self.changed(recorded) == set() else named(self.definition.function, parts)
@@ -376,20 +446,25 @@ class DescribedStep(OperationCall):
         return changed_names(self.arguments, definition.parameters, recorded, definition.options.ignore_changes)
 
     def spelled_digests(self) -> Iterator[str]:
-        return (one.digest for one in self._spellings())
+        return (spelling.digest for spelling in self._spellings())
 
     def by_name(self) -> dict[str, Any]:
         return self.definition.parameters.bind(*self.arguments.data)
 
     def _spellings(self) -> Iterator[Arguments]:
+        """Yield the arguments as they were passed, and then in every spelling."""
         arguments, parameters = self.arguments, self.definition.parameters
         yield arguments
         yield from spellings(parameters, parameters.bind(arguments.args, arguments.kwargs))
 
     def had_name(self, recorded: Recorded) -> bool:
-        """A function was deployed under a new name before its step was given the old one."""
-        is_own = recorded.name == getattr(self.definition.function, "__name__", None)
-        return is_own and not self.caller.may_call(recorded, self)
+        """Return whether a record has the name of the step's function, and the code has no other step of that name.
+
+        That happens if ``charge`` was renamed to ``bill`` and deployed, and only later given ``@step(name="charge")``.
+        The records from the time in between say ``bill``.
+        """
+        has_function_name = recorded.name == getattr(self.definition.function, "__name__", None)
+        return has_function_name and not self.caller.may_call(recorded, self)
 
     def mentions(self, text: str) -> bool:
         return super().mentions(text) or self._holds(text) or text in repr(self.identify().captured_state.attributes)
@@ -400,6 +475,7 @@ class DescribedStep(OperationCall):
         return bool(is_edited) and self.identify().match_result(recorded, in_place=False) is MatchResult.OTHER
 
     def _holds(self, text: str) -> bool:
+        """Return whether the data in the step's closure contains a text."""
         return not self.definition.origin and text in repr(self.identify().captured_state.held)
 
     def is_accepted(self, recorded: Recorded) -> bool:
@@ -416,7 +492,10 @@ class DescribedStep(OperationCall):
         return named(function, serialized(*self.original_arguments, function))
 
     def excerpt(self, failures: int) -> dict[str, Any]:
-        """Return an excerpt of the arguments for the record of the first failure. Other records have only digests."""
+        """Return an excerpt of the arguments for the record of the step's first failure; after later ones, nothing.
+
+        `failures` counts the failed tries, including this one. All other records have only digests of the arguments.
+        """
         args, kwargs = self.arguments.args, self.arguments.kwargs
         if failures > 1 or not (args or kwargs):
             return {}
@@ -427,10 +506,12 @@ class DescribedStep(OperationCall):
 
 
 def copied(args: tuple[Any, ...], kwargs: dict[str, Any]) -> CallArguments:
-    """Return copies of the arguments, which a step may change: its workflow would not see a change after a replay.
+    """Return copies of the arguments for a step to work on.
+
+    A step that changed the workflow's own objects would break replay, because a replayed step changes nothing.
 
     Raises:
-        InvalidValueError: they are nested too deeply.
+        InvalidValueError: the arguments are nested too deeply.
     """
     copy = Copier().copy
     try:

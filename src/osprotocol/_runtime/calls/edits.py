@@ -1,4 +1,11 @@
-"""What a deploy did to a call, and the line of code with which its runs continue."""
+"""Describes how a deploy has changed a call, and advises which line of code lets the affected runs continue.
+
+If the journal has ``notify(text="Hi")`` and the code calls ``send(text="Hello")``, the `Edit` is a rename with the
+changed argument ``text``. The advice is then ``@step(name="notify", ignore_changes=("text",))``. An edit has no
+position, so a person who accepts it once accepts it for every iteration of a loop.
+
+This module cannot know that the two calls are really the same step, so the advice is conditional, and people decide.
+"""
 
 from __future__ import annotations
 
@@ -17,15 +24,18 @@ PATCH_ADVICE = (
     'Put the new code under `if ctx.patched("NAME"):`, and the old code, with its old steps, under `else:`; '
     "if you changed how a loop divides its work, put the whole loop there"
 )
+"""The general advice for changed code, which is safe for any edit."""
 
 
 class Edit(NamedTuple):
-    """A call that was renamed or got other arguments, at whatever position.
+    """A change to the name or the arguments of a call, at any position.
 
     Attributes:
-        names: the arguments that differ.
-        decorator: ``step`` or ``task``, if an option of that decorator lets the call keep its record.
-        ignored: what its `ignore_changes` names so far.
+        old: the name in the record.
+        new: the name in the code.
+        names: the names of the arguments that differ.
+        decorator: ``step`` or ``task``, if an option of that decorator lets the call keep its record; otherwise None.
+        ignored: what the step's `ignore_changes` already names.
     """
 
     old: str
@@ -36,7 +46,7 @@ class Edit(NamedTuple):
 
     @property
     def is_rename(self) -> bool:
-        """Whether its old name is all that the call needs to keep its record."""
+        """Whether giving the step its old name is enough for the call to keep its record."""
         return self.decorator is not None and self.names.issubset(self.ignored)
 
     def covers(self, other: Edit) -> bool:
@@ -44,7 +54,7 @@ class Edit(NamedTuple):
         return (self.old, self.new) == (other.old, other.new) and other.names <= self.names
 
     def to_json(self) -> list[str]:
-        """Return it for the payload of a request, from which an `accept` copies it."""
+        """Return the edit for a request's payload. An ``accept`` stores that list, and `accepted_edits` reads it."""
         return [self.old, self.new, *sorted(self.names)]
 
 
@@ -57,14 +67,19 @@ def accepted_edits(accepts: Accepts, source_version: str) -> Iterator[Edit]:
             yield Edit(old, new, frozenset(names))
 
 
-def edit_of(recorded: Recorded, asked: OperationCall) -> Edit:
-    """Return how a call differs from the record of a step or a child run."""
-    old, new = ((name or "").removeprefix(START_STEP) for name in (recorded.name, asked.name))
-    differing, step = asked.differing(recorded), asked.step
-    changed = set() if differing is None else asked.changed(recorded) or None
-    is_ours = step is not None and str(getattr(step.function, "__module__", "")).startswith("osprotocol.")
-    is_changed_undo = asked.kind == SAGA and bool(changed)  # it would run with the arguments that an option ignores
-    if step is None or changed is None or is_ours or is_changed_undo:
+def edit_of(recorded: Recorded, call: OperationCall) -> Edit:
+    """Return how a call differs from the record of a step or a child run.
+
+    The edit names a decorator only if an option can help. That needs a step or task that the user has written, and a
+    record that proves which arguments have changed.
+    """
+    old, new = ((name or "").removeprefix(START_STEP) for name in (recorded.name, call.name))
+    differing, step = call.differing(recorded), call.step
+    changed = set() if differing is None else call.changed(recorded) or None
+    is_builtin_step = step is not None and str(getattr(step.function, "__module__", "")).startswith("osprotocol.")
+    # An undo has yet to run, so it would run with the changed arguments that `ignore_changes` lets pass.
+    is_changed_undo = call.kind == SAGA and bool(changed)
+    if step is None or changed is None or is_builtin_step or is_changed_undo:
         return Edit(old, new, frozenset(changed or map(parameter_of, differing or ())))
     return Edit(
         old, new, frozenset(changed), "step" if step.is_task_kept is None else "task", step.options.ignore_changes
@@ -72,12 +87,15 @@ def edit_of(recorded: Recorded, asked: OperationCall) -> Edit:
 
 
 def parameter_of(path: str) -> str:
-    """Return the parameter in which a part such as ``order.items[].price`` is."""
+    """Return the parameter that a path leads into: ``order`` for ``order.items[].price``."""
     return path.partition(".")[0].partition("[")[0]
 
 
 def lines_for(edits: Iterable[Edit]) -> Iterator[str]:
-    """Yield one sentence for each edited step. That for changed arguments follows `PATCH_ADVICE`."""
+    """Yield advice for each edited step, with the decorator line that lets it keep its records.
+
+    The advice for changed arguments is worded as an alternative, so it must follow `PATCH_ADVICE`.
+    """
     names_by_step: dict[Edit, set[str]] = {}
     for edit in edits:
         names_by_step.setdefault(edit._replace(names=frozenset()), set(edit.ignored)).update(edit.names)
@@ -89,7 +107,7 @@ def lines_for(edits: Iterable[Edit]) -> Iterator[str]:
             yield f"If {edit.new} is {edit.old} under a new name, give it {line}; otherwise use ctx.patched(...)"
         else:
             condition = "Alternatively" if edit.old == edit.new else f"Or, only if {edit.new} is {edit.old} renamed"
-            # The price comes first, so that no shortened text offers the option without it.
+            # The consequence comes first, so that no shortened text offers the option without it.
             yield (
                 f"{condition}, {_prices.IGNORE_CHANGES}, if you give {edit.new} {line}. "
                 "That suits a reworded text, but never an offset, an id or an amount"

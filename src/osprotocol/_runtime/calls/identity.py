@@ -301,7 +301,10 @@ class Identity:
         return MatchResult.SAME if not has_hidden_part and self._has_arguments_of(record) else MatchResult.ALIKE
 
     def _has_arguments_of(self, record: Recorded) -> bool:
-        """Return whether the digests of all arguments are equal, or a deploy that changed fields explains why not."""
+        """Return whether the record has the same digest of all arguments, or a deploy explains the difference.
+
+        A deploy explains it if both the code and the number of the arguments' fields have changed.
+        """
         if record.fingerprint.arguments == self.fingerprint.arguments:
             return True
         has_other_fields = len(record.fingerprint.parts) != len(self.fingerprint.parts)

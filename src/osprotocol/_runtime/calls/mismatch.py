@@ -1,4 +1,14 @@
-"""The verdicts other than "the same call", and how they are put to a person."""
+"""The results of a comparison other than "the same call", and the requests that put them to a person.
+
+A *mismatch* arises in a replay: the code and its journal disagree, so the run stops and asks for attention. `Matcher`
+finds a `Conflict`, and `difference_of` turns it into a `Difference`, which has the wording and the advice. Where it is
+safe, a person may answer ``accept``, which lets the record stand for the changed call.
+
+An *uncertain match* arises in a retry: a `Match` says that a call may or may not be one that an earlier attempt made,
+and `uncertain_call_request` asks whether to execute it.
+
+The payloads of these requests are stored and public, so their keys must not change.
+"""
 
 from __future__ import annotations
 
@@ -21,10 +31,13 @@ from osprotocol.errors import InvalidValueError, _prices
 from osprotocol.protocol.large import preview
 
 INPUT = "input"
-"""The key of a mismatch in the run's input."""
+"""Takes the place of a position in `Difference.key` if the mismatch is in the run's input."""
 SHOWN_CHARACTERS = 2_000
+"""A request's payload omits arguments and results whose JSON is longer than this."""
 NEW_ID = "ctx.id is new in each retry and fork, so use ctx.root_id for what has to stay the same"
+"""The advice for a call that may differ only because a retry or fork has another `ctx.id`."""
 _PROBLEMS = 5
+"""How many validation problems a mismatch lists at most."""
 _EFFECTS = {
     INPUT: "to continue without these fields",
     RENAME: "to lose the stored value",
@@ -33,12 +46,19 @@ _EFFECTS = {
         "'osp respond REQUEST accept --alike' answers for all runs that have stopped in the same way"
     ),
 }
+"""What the answer ``accept`` does, for the values of `AcceptAs.name` that are not the name of a call."""
 _UNDO_EFFECT = f"to replace the undo, for example because it fails ({_prices.ACCEPT_UNDO})"
 _USUAL_EFFECT = f"to use the recorded result ({_prices.ACCEPT})"
 
 
 class Conflict(NamedTuple):
-    """The record of another call at a position, the `parts` that differ, and whether changed code may replace it."""
+    """A position at which the journal has another call than the code makes.
+
+    Attributes:
+        recorded: the record at that position.
+        parts: the arguments that differ, with their current values by path; None if the kind or the name differs.
+        may_replace: whether the new call may take the position without a person's answer.
+    """
 
     recorded: Recorded
     parts: dict[str, Any] | None
@@ -53,27 +73,28 @@ class AcceptAs(NamedTuple):
 
 
 class AttentionRequest(NamedTuple):
-    """What a person is asked about a call."""
+    """The question that a person is asked about a call, and the facts that go with it."""
 
     prompt: str
     payload: dict[str, Any]
 
 
 class Difference(NamedTuple):
-    """Where the code and its journal disagree.
+    """A disagreement between the code and its journal, described for a person.
 
     Attributes:
-        key: position in the code; ``input`` for the run's input.
-        recorded: describes the record at that position.
-        asked: describes the call that the code makes.
+        key: the position; `INPUT` for the run's input.
+        recorded: what the journal has there, in words, such as "step charge".
+        asked: what the code does there, in words.
         text: both in one sentence.
-        values: for a person to decide by: the call's `arguments`, the recorded `result`, a value's `problems`.
-        accept: the name and digest under which the record would match the call; None if it never can.
-        may_replace: this code may replace the record as soon as no worker has the code that wrote it.
-        is_same_code: this code also wrote the record.
+        values: further entries for the payload, such as the call's ``arguments``, the recorded ``result``, or the
+            ``problems`` of a stored value.
+        accept: what the answer ``accept`` stores; None if that answer is not offered.
+        may_replace: whether this code may replace the record as soon as no worker has the code that wrote it.
+        is_same_code: whether this code also wrote the record, and so is not deterministic.
         edit: how the call has changed, if its record can stand for it.
         remedy: what to change in the code, if that is neither an option of a step nor a patch.
-        is_undo: the record is that of a registered undo, which has no result to use.
+        is_undo: whether the record is that of a saga's registered undo, which has no result to use.
     """
 
     key: str
@@ -117,72 +138,92 @@ class Difference(NamedTuple):
 
 
 def advice_for(differences: Sequence[Difference]) -> list[str]:
-    """Return what to change in the code, so that the runs with these differences continue."""
-    remedies = dict.fromkeys(one.remedy for one in differences if one.remedy)
-    edited = [one for one in differences if not (one.is_same_code or one.remedy) and is_position(one.key)]
-    edits = [one.edit for one in edited if one.edit is not None and one.edit.decorator]
+    """Return sentences that say what to change in the code, so that the runs with these differences continue."""
+    remedies = dict.fromkeys(difference.remedy for difference in differences if difference.remedy)
+    edited = [
+        difference
+        for difference in differences
+        if not (difference.is_same_code or difference.remedy) and is_position(difference.key)
+    ]
+    edits = [difference.edit for difference in edited if difference.edit is not None and difference.edit.decorator]
     needs_patch = not all(difference.edit and difference.edit.is_rename for difference in edited)
     return [*remedies, *([PATCH_ADVICE] if needs_patch else []), *lines_for(edits)]
 
 
 def difference_of(
-    conflict: Conflict, asked: OperationCall, caller: Caller, load_large: Callable[[str], str]
+    conflict: Conflict, call: OperationCall, caller: Caller, load_large: Callable[[str], str]
 ) -> Difference:
-    """Describe a conflict. `load_large` returns the text of a record with its large value."""
+    """Describe a conflict for a person, and decide whether to offer the answer ``accept``.
+
+    A large result is stored apart from its record, which has a placeholder. `load_large` takes the record's text, and
+    returns it with the real value.
+    """
     position, (recorded, parts, may_replace) = conflict.recorded.position, conflict
-    arguments = with_serialized(asked.show() if parts is None else parts, asked.serialized())
-    in_journal, in_code = recorded.description, asked.description
+    arguments = with_serialized(call.show() if parts is None else parts, call.serialized())
+    in_journal, in_code = recorded.description, call.description
     text = f"At position {position}, the journal has {in_journal}, but the code has {in_code}"
-    changed = asked.changed(recorded) if recorded.kind == asked.kind and recorded.digest else None
+    changed = call.changed(recorded) if recorded.kind == call.kind and recorded.digest else None
     if parts is not None and in_journal == in_code:
         in_code = f"{in_code} with other arguments ({', '.join(_paths_to_name(arguments, changed))})"
         text = f"At position {position}, the code has {in_code} than the journal"
     if parts is not None and caller.has_read_new_id:
         text = f"{text}. {NEW_ID}"
-    # A secret that is passed to a step is written nowhere.
+    # The payload is stored, and a secret that is passed to a step must never be.
     values = {"arguments": redact(arguments, fully=True)}
     if recorded.completed is not None and recorded.completed.type == "step.completed":
         values["result"] = hide(preview(recorded.completed.value)[0], mark_of(recorded.completed.value))
     accept, edit = None, None
-    if _can_substitute(recorded, asked, load_large) and not is_still_called(recorded, asked, caller):
-        accept = AcceptAs(asked.name, asked.digest)
-        edit = None if asked.kind == "request" else edit_of(recorded, asked)
+    if _can_substitute(recorded, call, load_large) and not is_still_called(recorded, call, caller):
+        accept = AcceptAs(call.name, call.digest)
+        edit = None if call.kind == "request" else edit_of(recorded, call)
     is_same_code = caller.has_written(recorded)
-    found = Difference(position, in_journal, in_code, text, _shown(values), accept, may_replace, is_same_code, edit)
-    return found._replace(is_undo=recorded.last.type == UNDO_REGISTERED)
+    difference = Difference(
+        position, in_journal, in_code, text, _shown(values), accept, may_replace, is_same_code, edit
+    )
+    return difference._replace(is_undo=recorded.last.type == UNDO_REGISTERED)
 
 
 def _paths_to_name(parts: dict[str, Any], changed: set[str] | None) -> list[str]:
-    """Return the parts that differ. If the `changed` parameters are known, leave out those that have only moved."""
+    """Return the paths of the differing parts that a message names.
+
+    An inserted argument shifts those after it, so they all seem to differ. If the `changed` parameters are known, the
+    others are left out.
+    """
     if not changed:
         return list(parts)
     paths = [path for path in parts if parameter_of(path) in changed]
     return paths + sorted(changed - set(map(parameter_of, paths)))
 
 
-def is_still_called(recorded: Recorded, asked: OperationCall, caller: Caller) -> bool:
-    """Return whether a record is that of another step, workflow or wait, which the code may call later."""
-    return recorded.description != asked.description and caller.may_call(recorded, asked)
+def is_still_called(recorded: Recorded, call: OperationCall, caller: Caller) -> bool:
+    """Guess whether a record belongs to another step, workflow or request that the code may call later.
+
+    Such a record must not be accepted for `call`, because its own call would then be executed again.
+    """
+    return recorded.description != call.description and caller.may_call(recorded, call)
 
 
-def after_crash(position: str, asked: str, caller: Caller) -> Difference:
-    """Describe the first call of changed code where a dead worker may have begun a step."""
+def after_crash(position: str, call_description: str, caller: Caller) -> Difference:
+    """Describe the first new call of changed code, at a position where a lost worker may have begun another step."""
     text = (
         f"At position {position}, a worker with other code was lost while it may have been executing a step. "
-        f"The code now has {asked} there"
+        f"The code now has {call_description} there"
     )
     accept = AcceptAs(CRASH, caller.workflow._source_version)
-    return Difference(position, "a step that may have begun", asked, text, {"interrupted": True}, accept)
+    return Difference(position, "a step that may have begun", call_description, text, {"interrupted": True}, accept)
 
 
-def _can_substitute(recorded: Recorded, asked: OperationCall, load_large: Callable[[str], str]) -> bool:
-    """Return whether a record may be accepted for another call."""
-    if recorded.kind != asked.kind:
+def _can_substitute(recorded: Recorded, call: OperationCall, load_large: Callable[[str], str]) -> bool:
+    """Return whether a record could stand for a different call, so that ``accept`` may be offered.
+
+    It must be of the same kind, and its result must fit the call's result type.
+    """
+    if recorded.kind != call.kind:
         return False
-    if asked.kind == "request" and not _can_answer(recorded, asked):
+    if call.kind == "request" and not _can_answer(recorded, call):
         return False
     if recorded.is_interrupted:
-        return _can_take_key(recorded, asked)
+        return _can_take_key(recorded, call)
     if recorded.completed is None:
         return recorded.kind == "child"
     if recorded.completed.type == "step.failed":
@@ -190,43 +231,63 @@ def _can_substitute(recorded: Recorded, asked: OperationCall, load_large: Callab
     outcome = recorded.completed.value or "null"
     outcome = load_large(outcome) if needs_loading(outcome) else outcome
     try:
-        asked.load(outcome)
+        call.load(outcome)
     except Exception:  # noqa: BLE001 - a type of the user's may raise anything
         return False
     return True
 
 
-def _can_answer(recorded: Recorded, asked: OperationCall) -> bool:
-    """Return False for a person's approval, and for another message, whose own wait may come later."""
-    if "approval" in (recorded.name, asked.name):
+def _can_answer(recorded: Recorded, call: OperationCall) -> bool:
+    """Return whether the answer to a recorded request could stand for another request.
+
+    An approval never can. Nor can a message that was awaited under another description, since its own wait may come
+    later.
+    """
+    if "approval" in (recorded.name, call.name):
         return False
-    return recorded.name != "message" or recorded.description == asked.description
+    return recorded.name != "message" or recorded.description == call.description
 
 
-def _can_take_key(interrupted: Recorded, asked: OperationCall) -> bool:
-    """Return whether a call may be that step renamed. One with other arguments may have been inserted before it."""
+def _can_take_key(interrupted: Recorded, call: OperationCall) -> bool:
+    """Return whether a call may be an interrupted step under a new name, and so may take its idempotency key.
+
+    A call with other arguments may instead have been inserted before that step.
+    """
     if not interrupted.digest:
-        return True  # its arguments are unknown
-    return interrupted.name != asked.name and asked.changed(interrupted) == set()
+        return True  # The step's arguments were not recorded, so nothing speaks against it.
+    return interrupted.name != call.name and call.changed(interrupted) == set()
 
 
 def _shown(values: dict[str, Any]) -> dict[str, Any]:
+    """Return the values that are neither empty nor too long for a payload."""
     return {name: value for name, value in values.items() if value and len(encode(value)) <= SHOWN_CHARACTERS}
 
 
-def misfit(key: str, what: str, error: Exception) -> Difference:
-    """Describe a stored value that its current type rejects."""
+def misfit(key: str, value_description: str, error: Exception) -> Difference:
+    """Describe a stored value that its current type rejects.
+
+    Args:
+        key: the position of the value's record, or `INPUT`.
+        value_description: what the value is, such as "result of step charge".
+        error: what loading the value has raised.
+    """
     problems = [("$", f"{type(error).__name__}: {text_of(error)}")]
     if isinstance(error, InvalidValueError):
         problems = list(error.problems)[:_PROBLEMS]
     details = "; ".join(f"{path}: {message}" for path, message in problems)
     values = {"problems": [{"path": path, "message": message} for path, message in problems]}
-    text = f"The stored {what} no longer fits its type: {details}"
-    return Difference(key, f"the {what}", f"a value that fits: {details}", text, _shown(values))
+    text = f"The stored {value_description} no longer fits its type: {details}"
+    return Difference(key, f"the {value_description}", f"a value that fits: {details}", text, _shown(values))
 
 
 class Match(NamedTuple):
-    """A record, and how a call compares with it. `doubt` says why other arguments do not prove another call."""
+    """A record that is, or may be, that of a call.
+
+    Attributes:
+        recorded: the record.
+        match_result: how certain the match is.
+        doubt: if the arguments differ, why that does not prove another call. It completes a sentence of the prompt.
+    """
 
     recorded: Recorded
     match_result: MatchResult
@@ -234,17 +295,19 @@ class Match(NamedTuple):
 
 
 def uncertain_call_request(match: Match, position: str, name: str) -> AttentionRequest:
-    """Return the request that asks a person whether a call was made before."""
+    """Return the request that asks a person whether an earlier attempt has already made a call."""
     recorded, outcome = match.recorded, match.recorded.completed
-    why = "its function, its object or an argument that is not data cannot be compared"
+    default_reason = "its function, its object or an argument that is not data cannot be compared"
     if match.match_result is MatchResult.CHANGED:
-        why = "its function, its object, a context variable, or an argument's type or attributes have changed"
-    accept = "" if outcome is None else "'accept' to use the earlier outcome, "
-    what = "Step" if recorded.kind == "step" else "Child run"
+        default_reason = (
+            "its function, its object, a context variable, or an argument's type or attributes have changed"
+        )
+    accept_option = "" if outcome is None else "'accept' to use the earlier outcome, "
+    operation = "Step" if recorded.kind == "step" else "Child run"
     prompt = (
-        f"{what} {name!r} at position {position} may be the call that an earlier attempt made at position "
-        f"{recorded.position}, but {match.doubt or why}. It was not executed. Answer 'retry' to execute it, "
-        f'{accept}or {{"action": "skip", "value": ...}} to give its result instead.'
+        f"{operation} {name!r} at position {position} may be the call that an earlier attempt made at position "
+        f"{recorded.position}, but {match.doubt or default_reason}. It was not executed. Answer 'retry' to execute it, "
+        f'{accept_option}or {{"action": "skip", "value": ...}} to give its result instead.'
     )
     payload: dict[str, Any] = {"reason": "uncertain", "step": name, "key": position, "earlier": recorded.position}
     if outcome is not None:

@@ -133,7 +133,7 @@ class Scope:
         return [(key, member) for key, member in tuple(value.items()) if type(key) in (str, int)]
 
     def reaches(self, value: Any) -> bool:
-        """Whether a value is inside what the variables hold, so that it may have changed since a run saw it."""
+        """Return whether an object is reachable from the variables, and so may have changed since a run saw it."""
         return id(value) in self._reachable
 
     @cached_property

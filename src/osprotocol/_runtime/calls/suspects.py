@@ -1,6 +1,13 @@
-"""The records that a new call may repeat, although their arguments differ. A person decides about such a call.
+"""Finds the records that a new call in a retry may repeat, although their arguments differ.
 
-Other arguments usually prove another call. Each rule here names a reason for which they do not.
+Other arguments usually prove another call, which is executed. But if the failed run called
+``charge(f"order-{ctx.id}")``, the retry has another id, and would charge twice. Each rule here knows one reason why the
+same call may have other arguments: an edit of the code, the run's new id, or other results of `ctx.uuid()`,
+`ctx.random()` and `ctx.now()`. A record that a rule finds is a *suspect*, and a person decides whether to execute the
+call.
+
+A false suspect costs a needless question, and a missed one repeats an effect. The candidates are the records that have
+lost their positions in the retry, and that no call has taken yet.
 """
 
 from __future__ import annotations
@@ -18,60 +25,66 @@ from osprotocol._runtime.calls.mismatch import (
 from osprotocol._runtime.replay.records import Recorded
 
 _SHIFTED = "its arguments may differ only because ctx.uuid(), ctx.random() or ctx.now() give other values in this retry"
+# How many characters at the start and at the end of the run's id are searched for in a call's data.
 _ID_START, _ID_END = 8, 6
 _MOST_INPUTS = 20
-"""How many stored inputs at other positions a call is compared with. Calls come in the order of their records."""
+"""How many stored inputs a call is compared with at most. The oldest are enough, because calls mostly come in the order
+of their records."""
 
 
 def suspects(caller: Caller, position: str, call: OperationCall) -> list[Match]:
-    """Return the records that a call may repeat, after an edit or because a value of ours has changed."""
-    for find, doubt in _AFTER_AN_EDIT:
-        if (found := find(caller, position, call)) is not None:
-            return [Match(found, MatchResult.CHANGED, doubt)]
+    """Return an uncertain match for each record that a call may repeat; an empty list if the call is new."""
+    for find, reason in _AFTER_AN_EDIT:
+        if (record := find(caller, position, call)) is not None:
+            return [Match(record, MatchResult.CHANGED, reason)]
     if caller.has_read_new_id and any(map(call.mentions, _pieces_of_id(caller))):
         return _in_doubt(_with_earlier_id(caller, call), f"it has the id of this run: {NEW_ID}")
     return _in_doubt(_with_shifted_generated_values(caller, call), _SHIFTED)
 
 
-def _in_doubt(records: Iterable[Recorded], doubt: str) -> list[Match]:
-    return [Match(record, MatchResult.CHANGED, doubt) for record in records]
+def _in_doubt(records: Iterable[Recorded], reason: str) -> list[Match]:
+    return [Match(record, MatchResult.CHANGED, reason) for record in records]
 
 
 def _namesakes(caller: Caller, call: OperationCall) -> Iterable[Recorded]:
-    """Return the reusable calls of the same step or workflow that may have had an effect."""
+    """Return the reusable records of the same step or workflow that may have had an effect."""
     return (record for record in caller.history.reusable.with_name(call.kind, call.name) if record.may_have_effect)
 
 
 def _namesakes_at(caller: Caller, position: str, call: OperationCall) -> list[Recorded]:
-    here = caller.history.reusable.at(position)
-    return [record for record in here if record.name == call.name and record.may_have_effect]
+    """Return the reusable records of the same name that had this position, and may have had an effect."""
+    at_position = caller.history.reusable.at(position)
+    return [record for record in at_position if record.name == call.name and record.may_have_effect]
 
 
 # -------------------------------------------------------------- after an edit
 
 
 def _interrupted_under_other_code(caller: Caller, position: str, call: OperationCall) -> Recorded | None:
+    """Return a call of the same step that was interrupted under other code. An edit may have changed its arguments."""
     interrupted = caller.history.undone.interrupted(call.name, position)
     return next((step for step in interrupted if not caller.has_written(step)), None)
 
 
 def _with_ignored_changes(caller: Caller, position: str, call: OperationCall) -> Recorded | None:
+    """Return a record that may differ from the call only in arguments that the step's `ignore_changes` names."""
     step = call.step
     if step is None or not step.options.ignore_changes:
         return None
     ignored = step.options.ignore_changes
     compared = {name: value for name, value in call.by_name().items() if not step.parameters.covers(ignored, name)}
-    here = _namesakes_at(caller, position, call)
+    at_position = _namesakes_at(caller, position, call)
     elsewhere = with_equal_scalars(compared, caller.history.reusable.with_name(call.kind, call.name))
-    for record in chain(here, elsewhere):
+    for record in chain(at_position, elsewhere):
         if record.may_have_effect and call.ignores_changes(record):
             return record
-    # A record without the names of its arguments may not tell which of them differ.
-    unnamed = (record for record in here if record.details.names is None)
+    # A record without argument names may not show which arguments differ. At the same position, suspect it.
+    unnamed = (record for record in at_position if record.details.names is None)
     return next((record for record in unnamed if call.changed(record) is None), None)
 
 
 def _with_other_defaults(caller: Caller, position: str, call: OperationCall) -> Recorded | None:
+    """Return a run that other code has started, and whose input differs only in defaults or removed parameters."""
     for record in (*_namesakes_at(caller, position, call), *runs_of_other_code(caller, call)):
         if not caller.has_written(record) and call.differs_by_defaults(record):
             return record
@@ -79,7 +92,10 @@ def _with_other_defaults(caller: Caller, position: str, call: OperationCall) -> 
 
 
 def runs_of_other_code(caller: Caller, call: OperationCall) -> list[Recorded]:
-    """Return the oldest unclaimed runs that other code has started. A new default changes all their digests."""
+    """Return the oldest reusable records of runs of the same workflow that other code has started.
+
+    They cannot be looked up by digest, because a new default changes the digests of all inputs.
+    """
     oldest = islice(caller.history.reusable.with_name(call.kind, call.name), _MOST_INPUTS)
     started = (record for record in oldest if record.run_id and record.may_have_effect)
     return [record for record in started if not caller.has_written(record)]
@@ -90,29 +106,33 @@ _AFTER_AN_EDIT = (
     (_with_ignored_changes, "it may differ only in what its ignore_changes names"),
     (_with_other_defaults, "a default has changed, or a parameter was removed"),
 )
+"""The rules for edited code in order of priority, each with the reason that the prompt gives."""
 
-# ------------------------------------------------- when our values are others
+# ------------------------------------- after a new id or other generated values
 
 
 def _pieces_of_id(caller: Caller) -> tuple[str, str]:
-    """Return the start and the end of the run's id, since code may have shortened it."""
+    """Return the start and the end of the run's id, since the code may have shortened it."""
     return caller.run_id[:_ID_START], caller.run_id[-_ID_END:]
 
 
 def _with_earlier_id(caller: Caller, call: OperationCall) -> Iterable[Recorded]:
+    """Return the records that may differ from a call only because they had the earlier run's id."""
     records = _namesakes(caller, call)
     if caller.generated_values is not None and caller.generated_values.are_uncertain:
-        return records  # draws may explain the other differences
+        return records  # Other generated values may explain the remaining differences.
     pieces = _pieces_of_id(caller)
     return (record for record in records if _differs_only_in(pieces, call, record))
 
 
 def _differs_only_in(texts: tuple[str, ...], call: OperationCall, recorded: Recorded) -> bool:
+    """Return whether each argument or field that differs from the record's contains one of the texts."""
     parts = (repr(part).lower() for part in (call.differing(recorded) or {}).values())
     return all(any(text in part for text in texts) for part in parts)
 
 
 def _with_shifted_generated_values(caller: Caller, call: OperationCall) -> Iterable[Recorded]:
+    """Return the records whose code may have seen other generated values than the current task has."""
     if caller.generated_values is None or not caller.generated_values.are_uncertain:
         return ()
     return filter(caller.generated_values.may_have_shifted, _namesakes(caller, call))
