@@ -131,7 +131,7 @@ class WorkflowRun:
         return _past(self._attempt, self._attempt.history.reusable.with_name("request", "approval"))
 
     def lookahead(self) -> Callable[[], Upcoming] | None:
-        """Return a function that looks ahead in the caller's branch; None in hosted code, which has no order."""
+        """Return a function that peeks at the branch's next records, or None in hosted code, which has no order."""
         attempt = self._attempt
         branch = attempt.scheduler.branch_here()
         if branch is None:
@@ -592,7 +592,7 @@ async def call_as_step(
 
 
 def stopped_turn_name(name: str) -> str:
-    """Return the name for a step that stores what a cancelled agent has done. A retry knows that it undoes nothing."""
+    """Return the name for a step that stores a cancelled agent's work. A retry knows that it undoes nothing."""
     return STOPPED_TURN + name
 
 

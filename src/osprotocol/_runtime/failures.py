@@ -32,7 +32,10 @@ _HEADING = re.compile(rf"^[ |]*{re.escape(_RECORDED)} *\n", re.MULTILINE)
 
 
 def text_of(error: BaseException) -> str:
-    """An exception's text, also of one that cannot tell it; a group's text names its members."""
+    """Return an exception's text, truncated and safe to encode, even if `str` raises.
+
+    The text of an exception group also names its first members.
+    """
     try:
         text = str(error)
         if isinstance(error, BaseExceptionGroup):
@@ -46,7 +49,7 @@ def text_of(error: BaseException) -> str:
 
 
 def printed(show: Callable[[object], str], obj: object) -> str:
-    """The `str` or `repr` of an object; the name of its class if that raises."""
+    """Return ``show(obj)``, where `show` is `str` or `repr`. If that raises, return ``<ClassName>``."""
     try:
         return show(obj)
     except Exception:  # noqa: BLE001 - the user's code may raise anything

@@ -93,6 +93,11 @@ def redacted_copy(error: BaseException) -> BaseException:
 
 
 def _copy(error: BaseException, seen: set[int]) -> BaseException:
+    """Return a redacted copy of an exception with its notes and causes.
+
+    The `RecordedTraceback` of a failed step is replaced by a copy of the exception that the step raised. `seen`
+    collects the ids of the originals, to end cycles and long chains.
+    """
     seen.add(id(error))
     if isinstance(error, RecordedTraceback) and (failed_step := failed_steps.get(error)) is not None:
         if failed_step.copy is not None:

@@ -139,6 +139,10 @@ class ReplayCheck(Attempt):
         self._ended.set()
 
     def _judge(self, error: BaseException | None) -> None:
+        """Check how the workflow's function has ended.
+
+        Note a mismatch if it ended before it had replayed all records, or set `problem` if it failed in a new way.
+        """
         error = self.diagnostics.verdict(error)
         if isinstance(error, ChapterEnded):
             error = None  # it continues in the next chapter
@@ -153,7 +157,11 @@ class ReplayCheck(Attempt):
 
 
 class ReplayTrial(ReplayCheck):
-    """A check that takes the `assumed` patches, and goes on wherever a person could accept a difference."""
+    """A replay check that treats the `assumed` patches as true.
+
+    It continues past mismatches that a person could accept, so that `distance` measures how well the whole journal
+    fits.
+    """
 
     def passes_over(self, difference: Difference) -> bool:
         """Return whether to continue past a mismatch: one that was accepted, or an edited call outside `ctx.host`."""

@@ -230,6 +230,7 @@ class SharedState:
         return snapshot
 
     def _observe(self, owner: str | None) -> None:
+        """Note any changes since the last observation, as made by the step `owner` (None if unknown)."""
         snapshot = self._snapshot()
         if differences := self._last.differences(snapshot):
             data_changes = without_renewals(differences, self._may_be_client)
@@ -420,4 +421,5 @@ def _private_data(snapshot: Snapshot) -> dict[str, bytes]:
 
 
 def _keys(difference: Difference) -> list[str]:
+    """Return the `repr` of each changed key or attribute, or ``[""]`` for a value without keys, such as a list."""
     return [repr(key) for key in difference.keys] if isinstance(difference.after, dict) else [""]

@@ -110,7 +110,7 @@ class Peer(NamedTuple):
         return run.workflow in definitions and definitions[run.workflow].has_callbacks
 
     def takes_runs(self, now: int) -> bool:
-        """Whether it claims runs: it is not stopping, its event loop turns, and it has threads."""
+        """Return whether the worker claims runs: it is responsive, is not stopping, and has threads left."""
         # Workers of earlier releases do not report their health.
         if self.abandoned_threads is None:
             return True

@@ -1,4 +1,10 @@
-"""Pickles a step's function and arguments for its process. Functions and classes go by name."""
+"""Pickles a step's function and arguments in the worker, and unpickles them in a step process.
+
+Functions and classes are pickled by name, and the step process imports them. Plain pickle is not enough for two
+reasons. The name of a decorated function refers to the outermost wrapper, so a function is identified by its name and
+its depth below the decorators (`Location`). And the worker may have loaded a module from a script or from a file that
+is not on the path, so the file of each module is sent along.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +42,7 @@ class Call(NamedTuple):
         codec: the step's own codec, if it has one.
         args: the positional arguments.
         kwargs: the keyword arguments.
-        is_task_kept: the field of the same name in the step's `StepDefinition`, which the process rebuilds.
+        is_task_kept: for the step of a task, whether the task lacks ``keep=0``; None for other steps.
         hooks: the `@around_step` hooks.
     """
 
@@ -142,7 +148,7 @@ def dump_call(
 def _rejection(
     definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any], error: Exception
 ) -> Exception:
-    """The error that names the part of a call that cannot be pickled."""
+    """Return the error for a call that cannot be pickled. Each part is pickled alone to find the one at fault."""
     step, function = f"step {definition.options.name!r}", definition.function
 
     def pickling_problem(part: Any) -> str | None:
@@ -206,4 +212,5 @@ def _codec_at(module: str, name: str, depth: int) -> Any:
 
 
 def _bound(function: Any, instance: object) -> MethodType:
+    """Rebuild a bound method from its function. Plain pickle would look it up by name, and get its decorator."""
     return MethodType(function, instance)

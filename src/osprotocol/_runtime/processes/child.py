@@ -216,7 +216,7 @@ class _Executor:
         self._logs.set_levels(environment)
 
     def _call(self, definition: StepDefinition, call: Call) -> tuple[bytes, list[Loss]]:
-        """The result as it is stored, and what it loses by that."""
+        """Call the step's function inside its hooks. Return the serialized result, and what serializing lost."""
 
         async def on_loop() -> Any:
             return await call.function(*call.args, **call.kwargs)

@@ -41,7 +41,7 @@ def describe_django() -> DjangoSetup | None:
 
 
 def set_up_django(setup: DjangoSetup) -> None:
-    """Load the settings and the apps."""
+    """Load the worker's settings with its database names, then the apps, and then any deferred hooks."""
     import django
     from django.conf import settings
 

@@ -118,13 +118,16 @@ def _can_pickle(obj: object) -> bool:
 
 
 def _reduces_itself(error: BaseException) -> bool:
-    """Whether a compiled class, such as pydantic's `ValidationError`, has state that only its own method knows."""
+    """Return whether an exception's class is compiled and has its own ``__reduce__``.
+
+    Only that method knows the state of such an exception. An example is pydantic's `ValidationError`.
+    """
     method = type(error).__reduce__
     return not isinstance(method, FunctionType) and getattr(method, "__objclass__", object).__module__ != "builtins"
 
 
 def _exception_class(module: str, name: str, bases: tuple[type, ...], code: str | None) -> type:
-    """The class of that name, or else a new one with the same name and bases."""
+    """Return the exception class with this name, or else create one with the same name, bases and `code`."""
     module = MAIN if module == MAIN_ALIAS else module
     if module not in sys.modules:
         with suppress(ImportError):
@@ -142,6 +145,7 @@ def _original_text(error: BaseException) -> str:
 
 
 def _new_exception(cls: type[BaseException], args: tuple[Any, ...]) -> Any:
+    """Create an exception without calling its constructor. If its class forbids that, use one of the same name."""
     error = allocated(cls, list(args))
     if error is None:  # a compiled class that only its library can create
         builtin_bases = (
@@ -226,7 +230,7 @@ def pack_error(error: BaseException) -> PackedError:
 
 
 def unpack_error(packed: PackedError) -> BaseException:
-    """The exception with its class, attributes, causes and text. `traceback_of` gives its original traceback."""
+    """Restore an exception with its class, attributes, causes and text, and its traceback for `traceback_of`."""
     error: BaseException = _unpack(packed.error)
     vars(error)[REMOTE_TRACEBACK] = packed.traceback
     return error

@@ -106,6 +106,11 @@ def load_module(name: str, source: Module | None) -> None:
 
 
 def _is_importable(name: str, file: str) -> bool:
+    """Return whether a module should be imported by its name instead of from `file`.
+
+    That is so if the name is found and leads to the same file or to a module without a file, or if `file` does not
+    exist.
+    """
     with suppress(ImportError, ValueError):
         spec = importlib.util.find_spec(name)
         return spec is not None and (spec.origin == file or not spec.has_location or not os.path.isfile(file))

@@ -151,7 +151,7 @@ class StepProcess:
         self.ended.add_done_callback(lambda _: timer.cancel())
 
     def terminate(self) -> None:
-        """Kill the process for the SIGTERM that it has reported. `ended` names that signal."""
+        """Kill the process because of the SIGTERM that it has reported. `ended` then names SIGTERM, not SIGKILL."""
         self._is_terminated = True
         self.kill()
 
@@ -169,6 +169,7 @@ class StepProcess:
         return True
 
     def _supervise(self) -> None:
+        """On the supervisor thread, handle the process's events until it ends, and then complete `ended`."""
         readable = select.poll()
         readable.register(self._events, select.POLLIN)
         readable.register(self._sigterms, select.POLLIN)
@@ -197,7 +198,7 @@ class StepProcess:
             self.ended.set_result(self._reap())
 
     def _read_sigterm(self) -> bool:
-        """Read a part of the stack with which the process reports a SIGTERM. Return False if the socket is closed."""
+        """Read a chunk of the stack dump that reports a SIGTERM. Return False if the socket is closed."""
         try:
             chunk = self._sigterms.recv(_FAULT_BYTES)
         except ConnectionError:
@@ -219,6 +220,7 @@ class StepProcess:
                 write(self._events.fileno(), frame(answer))
 
     def _reap(self) -> Exit:
+        """Kill the process group, wait until it is dead, close the sockets, and return how the process ended."""
         group = self._popen.pid
         self._kill_group()
         code = self._popen.wait()

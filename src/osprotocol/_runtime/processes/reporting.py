@@ -73,6 +73,7 @@ class Events:
 
     @contextmanager
     def _in_use(self) -> Iterator[None]:
+        """Hold the socket for this thread during the block, and then raise any deferred signal. Blocks may nest."""
         with self._lock:
             previous_thread, self.user = self.user, threading.get_ident()
             try:
@@ -84,7 +85,7 @@ class Events:
                     signal.raise_signal(signal_number)
 
     def send(self, kind: str, number: int | None, *details: Any) -> None:
-        """Send an `Event`."""
+        """Send an `Event` for the request with this `number`, if there is one. A forked child sends nothing."""
         if not self.is_forked:
             data = frame((kind, number, *details))
             with self._in_use():

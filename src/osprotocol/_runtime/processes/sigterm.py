@@ -21,7 +21,7 @@ _raise_signal: Final = signal.raise_signal
 
 
 class _Reporter:
-    """The handler of SIGTERM. Unlike ``SIG_IGN``, a handler is not inherited by the programs that a step starts."""
+    """The Python handler of SIGTERM. Unlike ``SIG_IGN``, it is not inherited by programs that a step starts."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
@@ -31,7 +31,10 @@ class _Reporter:
 
 
 def report_sigterm(descriptor: int) -> None:
-    """From now on, answer SIGTERM by writing the Python stack to a socket, unless this process has sent it itself."""
+    """Handle each later SIGTERM by writing the Python stack to a socket, unless this process has sent it.
+
+    This replaces `os.kill` and `signal.raise_signal` for the whole process.
+    """
     # `signal.signal` returns this handler to code that replaces it, so that such code can restore it later.
     signal.signal(signal.SIGTERM, _Reporter(descriptor))
     # This handler does the same in C, so it also works while a step hangs in C code. It interrupts no system call.

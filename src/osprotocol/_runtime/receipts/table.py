@@ -93,7 +93,7 @@ class Receipt(NamedTuple):
         return WorkflowDefinitionError(f"step {self.step!r}", problem)
 
     def cannot_create(self, error: Exception | None) -> RuntimeError:
-        """Return the error for a table that is still missing after we tried to create it."""
+        """Return the error for a table that is still missing after its creation has failed with `error`."""
         # SQLAlchemy keeps the driver's own error in `orig`.
         cause = str(getattr(error, "orig", error)).partition("\n")[0]
         statement = " ".join(CREATE.split())

@@ -122,7 +122,7 @@ def _check_isolation(connection: Connection, receipt: Receipt) -> None:
 
 @contextmanager
 def _without_commits(session: Session, receipt: Receipt) -> Iterator[None]:
-    """Reject a commit by the function: the receipt must be committed with all rows, and with the result."""
+    """Reject any commit in the block, because the receipt must be committed with all rows and the result."""
     problem = "it must not commit, because its transaction commits when it returns; use flush()"
     connection = session.connection()
 

@@ -66,6 +66,7 @@ def code_of(function: Any) -> Any:
 
 
 def _call_of(instance: Any) -> Any:
+    """Return the ``__call__`` of an object's class; None if it has none, or the object is a class or a mock."""
     is_mock = type(instance).__module__ == "unittest.mock"
     return None if isinstance(instance, type) or is_mock else inspect.getattr_static(type(instance), "__call__", None)
 
@@ -142,6 +143,7 @@ class Annotations:
         return annotation
 
     def _import(self, name: str, what: str) -> bool:
+        """Add a name that the module binds under ``if TYPE_CHECKING`` to `_locals`. Return whether it exists."""
         try:
             self._locals |= _for_type_checkers(self._globals, name)
         except ImportError as error:
