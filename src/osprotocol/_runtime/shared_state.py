@@ -194,7 +194,7 @@ class SharedState:
             except GeneratorExit:
                 inner.close()
                 raise
-            # noqa: BLE001 - it is thrown into the step's coroutine
+            # Any other exception, such as a cancellation, is thrown into the step's coroutine.
             except BaseException as error:  # noqa: BLE001
                 resume = partial(inner.throw, error)
             if parts_left > 2 * self._last.size:
