@@ -1,7 +1,12 @@
-"""`Cancellation`: delivers cancels, and waits for stopped work: threads, child runs and hosted operations.
+"""Delivers a run's cancel to its code, and makes new work wait for work that was stopped but has not ended.
 
-The code gets its cancel or its timeout at once, as it does in a replay. Only the start of its next operation waits.
-The exception is code that is already in a cleanup: then the cancel is held back, and the `StartBarrier` says so meanwhile.
+The code receives a cancel or a timeout at once, as it does in a replay. But a step's thread, a child run or an
+operation of `ctx.host` may take longer to end. Such work is a *straggler*, and the operations that follow it (its
+*successors*) wait before they start, so that a cleanup does not overlap the work that it cleans up.
+
+The exception is code that is already in a cleanup, such as a `finally` block. The cancel is then *held back* until that
+cleanup has ended; see `shield.py`. The `StartBarrier` knows which stage the cancel is in, and the `CleanupClock` keeps
+these waits from using up the time for the cleanup.
 """
 
 from __future__ import annotations
@@ -34,17 +39,21 @@ from osprotocol._runtime.stored.markers import Cleanup, FinishingStep
 from osprotocol._store.transaction import Operation
 
 STOPPED = "another branch has finished first or failed"
+"""The message of the `CancelledError` that a branch receives when its group is stopped."""
 
 
 @dataclass(eq=False, slots=True)
 class Straggler:
-    """One operation that was stopped and has not ended.
+    """An operation that was stopped and has not ended.
 
     Attributes:
-        what: the operation in words; for one that keeps a slot, the name of its step.
-        until: when its successors begin anyway; None for never.
-        keeps_slot: it is a thread of a run with a concurrency limit.
-        read_until: returns `until` anew, which may be later by now.
+        what: a description of the operation for warnings. With `keeps_slot`, it is the bare name of the step.
+        until: when the successors begin even if the operation has not ended; None if they wait without a limit.
+        is_thread: the operation is a step that is still executing in a thread.
+        keeps_slot: it is a thread of a run under a concurrency limit, so the run keeps its slot until the thread ends.
+        on_end: called when the straggler is removed.
+        read_until: returns a fresh value for `until`, which may have been postponed; 0 if there is none.
+        waits: the waits of the successors.
     """
 
     position: str
@@ -58,26 +67,29 @@ class Straggler:
 
 
 class Draining(Protocol):
-    """An operation that continues by itself, and is awaited even after its branch was stopped."""
+    """An operation that continues by itself, such as a child run, and is awaited even after its branch is stopped."""
 
     def withdraw(self) -> None:
-        """End the operation, whose outcome is no longer needed."""
+        """End the operation, because its outcome is no longer needed."""
 
 
 class Cancellation:
     """The cancel of a run, and the work that was stopped and has not ended.
 
     Attributes:
-        is_delivered: the code has received the run's cancel, so whatever it does now is cleanup.
-        draining: by position, the operations that a stop does not interrupt.
-        threads: the calls that execute in threads, if the run may be under a concurrency limit.
-        unfinished: why the run's cleanup is incomplete, if it is. A replay finds that out again.
+        is_delivered: the code has received the run's cancel, so whatever it does from then on is cleanup.
+        stragglers: the work that was stopped and has not ended. The dictionary serves as an ordered set.
+        draining: by position, the operations that the stop of a group does not interrupt.
+        threads: for each step that executes in a thread, the future of its end. It is filled only if the run may be
+            under a concurrency limit.
+        unfinished: why the run's cleanup is incomplete; None if nothing has gone wrong. A replay determines it again.
     """
 
     unfinished: c.UnfinishedCleanup | None = None
 
     def __init__(self, journal: Journal, barrier: StartBarrier) -> None:
         self._journal, self._claim, self._barrier, self._scheduler = journal, journal.claim, barrier, barrier.scheduler
+        # `_awaited_until` is the latest end of a wait for which `wait_for` has already restarted the cleanup clock.
         self.is_delivered, self._awaited_until = False, 0
         self.stragglers: dict[Straggler, None] = {}
         self.draining: dict[str, Draining] = {}
@@ -87,7 +99,7 @@ class Cancellation:
 
     @cached_property
     def clock(self) -> CleanupClock:
-        """The time for the run's cleanup."""
+        """The clock that tracks the time for the run's cleanup."""
         return CleanupClock(self._scheduler, self._journal.write_buffer)
 
     @property
@@ -96,21 +108,22 @@ class Cancellation:
         return self.is_delivered or self._barrier.is_cancel_held_back
 
     def update(self) -> None:
-        """Hold the attempt for as long as its code has yet to receive a cancel."""
+        """Hold the attempt at the `StartBarrier` for as long as its code has yet to receive the run's cancel."""
         self._barrier.hold("cancel", self._claim.state.cancel == "cancelling" and not self.is_delivered)
 
     def judged(self, operation: Operation) -> None:
-        """Continue after the verdict of `before_cancel` was committed."""
+        """Continue after the write with the verdict of ``before_cancel`` was committed or rejected."""
         self._journal.eviction.set_judging("cancel", False)
         if operation.error is not None:
             self._claim.lose(operation.error)
+        # A mismatch has stopped the attempt meanwhile, and kept the claim only for this verdict.
         elif "mismatch" in self._barrier.holds:
             self._claim.release()
         else:
             self._scheduler.pump()
 
     def hold_back_for_cleanup(self) -> bool:
-        """Hold the pending cancel back if the code is in a cleanup that can finish. Return whether it is held back."""
+        """Hold the pending cancel back if the code is in a cleanup that can finish, and return whether it is."""
         shield = Shield(self._scheduler, self._journal.history, self.clock, self.draining)
         if not shield.is_needed():
             return False
@@ -122,18 +135,28 @@ class Cancellation:
         return True
 
     def exposed_steps(self) -> list[Branch]:
-        """Return the branches whose steps stop although the cancel is held back. Hosted code stops its own."""
+        """Return the branches whose steps have to stop even though the cancel is held back.
+
+        These are the executing steps outside of any cleanup. Steps in a `ctx.host` are left to the hosted code.
+        """
         shield = self._barrier.shield
         assert shield is not None
         executing = (branch for branch in self._scheduler.branches.values() if branch.step is not None)
         return [branch for branch in executing if not (shield.covers(branch) or host_of(branch.position))]
 
     def let_hosted_code_catch_up(self) -> bool:
-        """Give the tasks of each `ctx.host` time to react to their last outcome. Return whether any need that time."""
+        """Give the tasks of a `ctx.host` time to react to their last outcome, and return whether any need it.
+
+        If the result is True, the attempt is pumped again after those tasks have run.
+        """
         return any(branch.hosted.catches_up() for branch in self._scheduler.branches.values() if branch.hosted)
 
     def deliver(self, *, live: bool) -> bool:
-        """Cancel the workflow's code. Return False instead if hosted code must first react to an outcome."""
+        """Raise the run's cancel in the workflow's code, and return True.
+
+        Return False instead if hosted code first has to react to an outcome. A `live` cancel is new, and is recorded in
+        the journal; any other is being replayed.
+        """
         if self.let_hosted_code_catch_up():
             return False
         if self.unfinished is None and (problem := interrupted_cleanup(self._scheduler)) is not None:
@@ -141,7 +164,7 @@ class Cancellation:
         if self._barrier.is_cancel_held_back:
             self._barrier.stop_holding_back_cancel()
             self.clock.end_shield()
-            self._record_wait()  # the handlers get a period of their own
+            self._record_wait()  # The cancel's handlers get a full period of their own.
         self.is_delivered = True
         self.update()
         if live:
@@ -155,18 +178,24 @@ class Cancellation:
         return True
 
     async def wait_for_stop(self, branch: Branch) -> NoReturn:
-        """Suspend a branch whose step was told to stop, until the timeout or the cancel reaches its code."""
+        """Suspend a branch whose step has ended on its stop signal, until the timeout or the cancel reaches it.
+
+        Raises:
+            BranchStopped: the branch's group is stopped while the run's cancel is held back.
+        """
         is_awaited_in_replay = self._journal.history.markers.has(branch.position, FinishingStep())
         is_held_back = self._barrier.is_cancel_held_back
         if branch.is_stopped and is_held_back and not is_awaited_in_replay:
-            raise BranchStopped  # as in a replay, where the step does not begin again
+            raise BranchStopped  # A replay would not begin the step again either.
         await self._scheduler.wait_on(branch, StopWait(), is_busy=not (is_held_back or self._barrier.is_halted))
         raise AssertionError("only an exception ends this wait")
 
     def lets_others_clean_up(self) -> bool:
-        """Return whether a branch or task that ends after the run's cancel leaves the others to their own cleanups.
+        """Return whether a branch or task that ends after the run's cancel lets the others finish their cleanups.
 
-        Releases up to 0.4.0 stopped them. Ask only if that makes a difference: it keeps their workers from the run.
+        Releases up to 0.4.0 stopped the others, and a cancel that they recorded replays in that way. A True result
+        raises the run's format, which keeps their workers from the run. So call this only if the result makes a
+        difference.
         """
         if not self.is_delivered or self._journal.history.cancel.format < STOPPED_WORK:
             return False
@@ -174,7 +203,10 @@ class Cancellation:
         return True
 
     def note_error(self, error: BaseException) -> bool:
-        """Note an error with which code ends, and return whether it means that the run's cleanup has failed."""
+        """Note an error that has ended some code, and return whether it means that the run's cleanup has failed.
+
+        The first such failure is stored in `unfinished`.
+        """
         if self._claim.state.cancel != "cancelling" or not isinstance(error, Exception):
             return False
         has_failed = self.is_delivered or was_raised_in_cleanup(error)
@@ -183,39 +215,43 @@ class Cancellation:
         return has_failed
 
     def set_draining(self, position: str, operation: Draining | None) -> None:
-        """Note that a branch begins or stops waiting for such an operation."""
+        """Register the `Draining` operation that a branch waits for at a position. None removes it."""
         if operation is None:
             self.draining.pop(position, None)
         else:
             self.draining[position] = operation
 
     def watch_thread(self, ended: asyncio.Future[Any], step: StepRef) -> None:
-        """Note a call that executes in a thread, which a timeout may have to wait for."""
+        """Track a step that executes in a thread until `ended` is done, because a timeout may have to wait for it."""
         self.threads[ended] = step
         ended.add_done_callback(self.threads.pop)
 
     def begin_cleanup(self, branch: Branch) -> None:
         """Note that a stopped branch gets its cancel now, and let it call operations again."""
         branch.note_cancel()
-        # One patch does for a group. Its other branches record theirs if they use the context again.
+        # One marker is enough for a group. Its other branches record theirs in `Attempt.enter`, if they call another
+        # operation.
         if branch.hosted is not None or not self._journal.history.markers.has_cleanup_in(group_of(branch.position)):
             self._journal.mark(branch.position, Cleanup())
 
     def cancel_foreign_await(self, branch: Branch) -> None:
-        """Cancel a stopped branch that awaits something like a queue, which may never be filled now."""
+        """Cancel a stopped branch that awaits something other than a context operation.
+
+        It may be waiting for a queue, for example, that its stopped siblings will never fill.
+        """
         if branch.may_clean_up:
             self.begin_cleanup(branch)
         elif self._journal.history.has_passed(after(branch.position)):
-            return  # the await has ended by itself before
+            return  # In an earlier pass, this await ended by itself and the branch continued.
         assert branch.task is not None
         branch.task.cancel(STOPPED)
 
     # ---------------------------------------------------------------- stopped work
 
     def has_concurrency_limit(self) -> bool:
-        """Return whether the run, or a run above it, holds a slot that other runs may wait for."""
+        """Return whether the run or one of its ancestors holds a slot that other runs may be waiting for."""
         state: RunState | None = self._claim.state
-        with suppress(Unwind):  # the store has failed, so the run is no longer ours
+        with suppress(Unwind):  # If the read fails, the attempt is over and the result does not matter.
             while state is not None:
                 quota = None if state.line is None else parse_policy(state.policy).quota
                 if quota is not None and quota.runs is not None:
@@ -224,24 +260,34 @@ class Cancellation:
                 state = None if state.parent is None else self._journal.read(load, state.parent)
         return False
 
-    def add_thread(self, position: str, step: str, ended: asyncio.Future[Any]) -> None:
-        """Wait for the thread of a step: until it ends under a concurrency limit, and else for the cleanup time."""
+    def add_thread(self, position: str, step_name: str, ended: asyncio.Future[Any]) -> None:
+        """Add the thread of a stopped step as a straggler, until `ended` is done.
+
+        Under a concurrency limit, successors wait for as long as the thread takes. Otherwise they wait for at most one
+        cleanup period.
+        """
         if self.has_concurrency_limit():
-            straggler = Straggler(position, step, is_thread=True, keeps_slot=True)
+            straggler = Straggler(position, step_name, is_thread=True, keeps_slot=True)
         else:
-            time_us = self.clock.period_us
-            straggler = Straggler(position, f"step {step}", self._claim.owner.clock.now() + time_us, is_thread=True)
-            # A virtual clock stands still while the attempt is busy.
-            timer = self._scheduler.loop.call_later(time_us / US_PER_S, self._give_up, straggler)
+            period_us = self.clock.period_us
+            straggler = Straggler(
+                position, f"step {step_name}", self._claim.owner.clock.now() + period_us, is_thread=True
+            )
+            # Also set a timer in real time, because a test's virtual clock stands still while the attempt is busy.
+            timer = self._scheduler.loop.call_later(period_us / US_PER_S, self._give_up, straggler)
             ended.add_done_callback(lambda _: timer.cancel())
         self.stragglers[straggler] = None
-        straggler.on_end = self._scheduler.expect(is_busy=True, for_outcome=False)  # only this process can tell
+        # Only this process can detect the end of the thread, so the run must not be parked meanwhile.
+        straggler.on_end = self._scheduler.expect(is_busy=True, for_outcome=False)
         ended.add_done_callback(lambda _: self.remove(straggler))
         if straggler.keeps_slot:
             self._record_wait()
 
     def add_child(self, position: str, name: str, run_id: str) -> None:
-        """Wait for a child run that was cancelled with its parent, for the cleanup time."""
+        """Add a child run that was cancelled with this run as a straggler, unless it has already ended.
+
+        Successors wait for one cleanup period, or longer if retry delays have extended the child's own deadline.
+        """
         state = self._claim.state
         if state.children_moving + state.children_waiting == 0 or position in self._journal.history.answered:
             return
@@ -249,25 +295,27 @@ class Cancellation:
         straggler = Straggler(position, f"child run {name}", since + self.clock.period_us)
         straggler.read_until = partial(self._end_of_wait_for, run_id, since)
         self.stragglers[straggler] = None
-        # It is also called when the child's cleanup is held.
+        # The handler is also called when the child's cleanup needs attention, so it checks that the child has ended.
         answered = self._journal.history.answered
         self._scheduler.listen(position, lambda _: self.remove(straggler) if position in answered else None)
 
     def _end_of_wait_for(self, run_id: str, since: int) -> int:
+        """Read a child run, and return until when to wait for it; 0 if it no longer exists or has no deadline."""
         child = self._journal.read(self._claim.owner.store.loop_reader.find, run_id)
         return 0 if child is None else self.clock.end_of_wait_for(child, since)
 
     def add_hosted(self, position: str) -> Straggler:
-        """Wait for an operation that hosted code has withdrawn, until it is removed."""
+        """Add and return a straggler for an operation that hosted code has withdrawn. The caller must `remove` it."""
         self.stragglers[straggler := Straggler(position, "a hosted operation")] = None
         return straggler
 
     def remove(self, straggler: Straggler) -> None:
-        """Let the successors of a straggler begin."""
+        """Remove a straggler, and let its successors begin. Removing it again does nothing."""
         if straggler not in self.stragglers or self._claim.is_over:
             return
         del self.stragglers[straggler]
         straggler.on_end()
+        # Restart the cleanup clock if this straggler had stopped it, or was the last one that a cleanup waited for.
         if straggler.keeps_slot or (straggler.waits and self.is_cleaning_up and not self.stragglers):
             self._record_wait()
         for wait in straggler.waits:
@@ -276,6 +324,7 @@ class Cancellation:
         self._scheduler.pump()
 
     def _give_up(self, straggler: Straggler) -> None:
+        """Stop waiting for a straggler. Warn if it has not ended and a successor was waiting for it."""
         if straggler in self.stragglers and straggler.waits and not self._claim.is_over:
             text = f"{straggler.what} was stopped, but has not ended within the cleanup time"
             advice = "allow more time with Cancel(graceful_timeout_ms=...)"
@@ -283,27 +332,33 @@ class Cancellation:
         self.remove(straggler)
 
     def _record_wait(self) -> None:
-        step = next((one.what for one in self.stragglers if one.keeps_slot), None)
-        until = max((one.until or 0 for one in self.stragglers), default=0)
-        self.clock.restart(until, step)
+        """Restart the cleanup clock, so that its period begins when the wait for the current stragglers ends."""
+        abandoned_step = next((straggler.what for straggler in self.stragglers if straggler.keeps_slot), None)
+        until = max((straggler.until or 0 for straggler in self.stragglers), default=0)
+        self.clock.restart(until, abandoned_step)
 
     @contextmanager
     def cleanup_clock_stopped(self, *, is_alone: bool) -> Iterator[None]:
-        """Keep the wait for a thread or process that other runs have from using up the time for a cleanup."""
-        stops = self.is_cleaning_up and is_alone and not self.stragglers
-        if stops:
+        """Stop the cleanup clock during this block, in which a step waits for a free thread or process.
+
+        The clock stops only if other runs are the cause of the wait. Pass `is_alone` if no other step of this run is
+        executing or waiting.
+        """
+        stops_clock = self.is_cleaning_up and is_alone and not self.stragglers
+        if stops_clock:
             self.clock.stop()
         try:
             yield
         finally:
-            if stops and not self._claim.is_over:
+            if stops_clock and not self._claim.is_over:
                 self._record_wait()
 
     @contextmanager
     def waiting_for_limit(self, branch: Branch) -> Iterator[None]:
-        """Note that a branch waits for the limit of its step, which may be a cleanup, or become one.
+        """Note that a branch waits for its step's limit during this block.
 
-        A cleanup gets its whole time after the wait, even if the run's own steps have held the slots meanwhile.
+        The step may be part of a cleanup, or become part of one meanwhile. A cleanup gets a full period after the wait,
+        even if the run's own steps were holding the slots.
         """
         has_turn = False
         try:
@@ -315,7 +370,10 @@ class Cancellation:
                 self._record_wait()
 
     def rest(self) -> None:
-        """Let an attempt rest in which nothing executes. Its cleanup has all the time that it waits for a limit."""
+        """Let an attempt in which nothing executes linger or park.
+
+        If its cleanup is waiting for a step's limit, stop the cleanup clock first. `waiting_for_limit` restarts it.
+        """
         queued_branches = self._scheduler.queued_for_limits
         if queued_branches and self.is_cleaning_up:
             is_cleanup_queued = not all(map(self._barrier.is_blocked, queued_branches))
@@ -324,49 +382,71 @@ class Cancellation:
         self._journal.eviction.rest()
 
     def predecessor_of(self, branch: Branch) -> Straggler | None:
-        """Return a straggler that the next operation of a branch has to wait for."""
+        """Return a straggler that a branch's current operation has to wait for; None if there is none.
+
+        An operation does not wait for stragglers in parallel branches. Nor does it wait for itself, except for a thread
+        that is left over from an earlier try.
+        """
         if branch.rolls_back:
-            return None  # it waits for the work of its block, and never gives up by itself
+            return None  # A rollback has its own wait for the work of its block, and never gives up by itself.
         position, stragglers = branch.position, self.stragglers
-        # The cleanup inside a straggler waits only for what is inside it too, or two would wait for each other.
-        stopped = {one.position for one in stragglers} if "." in position else ()
-        scope = next((f"{group}." for group in groups_around(position) if group in stopped), "")
-        found = (one for one in stragglers if one.position.startswith(scope) and not is_beside(position, one.position))
-        return next((one for one in found if one.is_thread or one.position != position), None)
+        # An operation inside a straggler is part of that straggler's cleanup. It waits only for work that is inside the
+        # same straggler, because otherwise two stragglers could wait for each other.
+        stopped_positions = {straggler.position for straggler in stragglers} if "." in position else ()
+        scope_prefix = next((f"{group}." for group in groups_around(position) if group in stopped_positions), "")
+        candidates = (
+            straggler
+            for straggler in stragglers
+            if straggler.position.startswith(scope_prefix) and not is_beside(position, straggler.position)
+        )
+        return next(
+            (straggler for straggler in candidates if straggler.is_thread or straggler.position != position), None
+        )
 
     async def wait_for(self, branch: Branch, straggler: Straggler, outcome_queue: OutcomeQueue) -> None:
-        """Suspend a branch until a straggler has ended, or its time is up."""
+        """Suspend a branch until a straggler has ended or its time is up. The caller then has to check again."""
         wait, until = Wait(), straggler.until
         straggler.waits.append(wait)
         if until is not None:
             outcome_queue.add_timer(until, self._claim.state.paused_us, self._claim.seen + 1, branch, wait)
             if self.is_cleaning_up and until > self._awaited_until:
-                self._awaited_until = max(one.until or 0 for one in self.stragglers)
+                self._awaited_until = max(other.until or 0 for other in self.stragglers)
                 self._record_wait()
         await self._scheduler.wait_on(branch, wait)
-        if straggler in self.stragglers and (later := straggler.read_until()) > self._claim.owner.clock.now():
-            straggler.until = later  # the caller finds it again
+        if straggler in self.stragglers and (postponed_until := straggler.read_until()) > self._claim.owner.clock.now():
+            # The straggler has got more time. The caller finds it again, and continues to wait.
+            straggler.until = postponed_until
         else:
             self._give_up(straggler)
 
     async def wait_before_end(self, root: Branch, outcome_queue: OutcomeQueue) -> None:
-        """Wait for the stragglers whose successor is in another run: the next in line, or the parent's cleanup."""
-        is_awaited = self.is_cleaning_up and (self._claim.state.parent is not None or self.has_concurrency_limit())
-        while straggler := next((one for one in self.stragglers if one.keeps_slot or is_awaited), None):
+        """Before the run ends, wait for the stragglers whose successors are in another run.
+
+        That is the next run in the queue of a concurrency limit, or the parent with its own cleanup.
+        """
+        awaits_all = self.is_cleaning_up and (self._claim.state.parent is not None or self.has_concurrency_limit())
+        while straggler := next(
+            (candidate for candidate in self.stragglers if candidate.keeps_slot or awaits_all), None
+        ):
             try:
                 await self.wait_for(root, straggler, outcome_queue)
+            # The run's cancel may arrive during this wait, and must not cut it short.
             except asyncio.CancelledError:
                 if self._claim.is_over or not self.is_delivered:
                     raise
 
     async def outlast_threads(self) -> None:
-        """Before a run under a concurrency limit times out, start nothing more, and wait for its threads."""
+        """Record the timeout of a run under a concurrency limit, and wait for the run's threads to end.
+
+        The recorded timeout keeps the code from starting anything more. The run must not fail before its threads have
+        ended, because that would free its slot while they are still executing.
+        """
         self._journal.write_buffer.require_format(STABLE_REPLAY)
         self._journal.write_buffer.send(c.PassTimeout(self._claim.epoch))
-        known = {one.position for one in self.stragglers}
+        straggler_positions = {straggler.position for straggler in self.stragglers}
         for ended, (name, position) in self.threads.items():
-            if position not in known:
+            if position not in straggler_positions:
                 self.add_thread(position, name, ended)
-        root = None if self._scheduler.root is None else self._scheduler.root.task
-        while self.threads and root is not None and not root.done():
-            await asyncio.wait((*self.threads, root), return_when=asyncio.FIRST_COMPLETED)
+        root_task = None if self._scheduler.root is None else self._scheduler.root.task
+        while self.threads and root_task is not None and not root_task.done():
+            await asyncio.wait((*self.threads, root_task), return_when=asyncio.FIRST_COMPLETED)

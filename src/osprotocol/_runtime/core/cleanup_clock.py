@@ -1,4 +1,12 @@
-"""`CleanupClock`: the time that a cancelled run has for its cleanup, and the waits that do not use it up."""
+"""Tracks the time that a cancelled run has for its cleanup, and excludes the waits that must not use it up.
+
+A cancelled run gets one *period* (``graceful_timeout_ms``) to clean up, and is cut off at a deadline that is stored
+with the run. Waiting for stopped work, for a free slot or for a step's retry is not the cleanup's fault, so
+`Cancellation` uses this clock to postpone the deadline.
+
+If the cancel finds the code already in a cleanup, such as a `finally` block, that code is *shielded* (see `shield.py`).
+It gets a period of its own, and the period of the cancel's handlers follows.
+"""
 
 from __future__ import annotations
 
@@ -10,24 +18,28 @@ from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 
 NEVER_US = 365 * 86_400 * US_PER_S
+"""One year, which stands for a wait without an end."""
 _RETRY_DELAYS_US = 3_600 * US_PER_S
-"""Under the default limit, the retry delays of steps do not count until they add up to this."""
+"""Under the default period, the retry delays of steps do not count as cleanup time until they add up to this."""
 
 
 def _has_default_limit(state: RunState) -> bool:
-    has_ten_seconds = parse_policy(state.policy).graceful_timeout_ms == Policy().graceful_timeout_ms
-    return has_ten_seconds and not state.has_own_cleanup_timeout
+    """Return whether the run has the default cleanup period, and its program has not set that value explicitly."""
+    equals_default = parse_policy(state.policy).graceful_timeout_ms == Policy().graceful_timeout_ms
+    return equals_default and not state.has_own_cleanup_timeout
 
 
 def _allowed_delays_us(state: RunState) -> int:
+    """Return how much retry delay may extend the run's cleanup. A period that the program has set is not extended."""
     return _RETRY_DELAYS_US if _has_default_limit(state) else 0
 
 
 class CleanupClock:
-    """Moves the stored deadline, at which the run ends. A `Shield` has one period before that of the handlers.
+    """Postpones the stored deadline of a run's cleanup, and times the period of shielded code.
 
     Attributes:
-        shield_ends_at: when the cancel is raised in shielded code; None unless `is_timing_shield`.
+        period_us: the length of one cleanup period.
+        shield_ends_at: when the cancel is raised in the shielded code; None unless `is_timing_shield`.
     """
 
     def __init__(self, scheduler: Scheduler, write_buffer: WriteBuffer) -> None:
@@ -35,20 +47,24 @@ class CleanupClock:
         self.period_us = parse_policy(write_buffer.claim.state.policy).graceful_timeout_ms * US_PER_MS
         self._delays_left_us = _allowed_delays_us(write_buffer.claim.state)
         self._delayed_until = 0
+        """The end of the last retry delay that was excluded from the period."""
         self._restarted_at = 0
+        """The instant from which `restart` last made the time count. It is far in the future while the clock is
+        stopped."""
         self.shield_ends_at: int | None = None
         self._alarm: Timer | None = None
 
     @property
     def is_set_by_program(self) -> bool:
-        """Whether the run has a ``graceful_timeout_ms`` of its own."""
+        """Whether the program has set ``graceful_timeout_ms`` for this run, instead of using the default."""
         return not _has_default_limit(self._claim.state)
 
     @property
     def is_timing_shield(self) -> bool:
         """Whether the period of shielded code has begun and not ended.
 
-        Unlike `StartBarrier.is_cancel_held_back`, this ends with the workflow's code, so that no alarm outlasts the attempt.
+        Unlike `StartBarrier.is_cancel_held_back`, this becomes false when the workflow's code ends, so that no timer
+        outlasts the attempt.
         """
         return self.shield_ends_at is not None
 
@@ -62,21 +78,32 @@ class CleanupClock:
         self.restart(self._claim.owner.clock.now() + NEVER_US)
 
     def deadline_after(self, since: int) -> int:
-        """Return when the time is up for a cleanup that has no stored deadline, because a `ctx.saga` is open."""
+        """Return the deadline of a cleanup that began at `since`, allowing for restarts and retry delays.
+
+        Use this while a `ctx.saga` is open, because the run has no stored deadline then.
+        """
         return max(since, self._restarted_at, self._delayed_until) + self.period_us
 
     def begin_shield(self) -> None:
-        """Start the period of the shielded code. `restart` stores that."""
+        """Start the period of the shielded code. Call `restart` afterward, to postpone the stored deadline too."""
         self._end_shield_at(self._claim.owner.clock.now() + self.period_us)
 
     def end_shield(self) -> None:
-        """End that period, with the retry delays in it."""
+        """End the period of the shielded code, and forget the retry delays that extended it."""
         self._end_shield_at(None)
         self._delayed_until = 0
 
     def restart(self, until: int, abandoned_step: str | None = None) -> None:
-        """Begin the current period again after a wait, which has no end while a step's thread keeps the run's slot."""
+        """Give the cleanup a full period again after a wait, and store the new deadline.
+
+        Args:
+            until: when the wait ends. An instant in the past, such as 0, begins the period now.
+            abandoned_step: the name of a step whose thread is still executing and keeps the run's slot under a
+                concurrency limit. The time then does not count until the next restart.
+        """
         until = max(until, self._delayed_until)
+        # The shielded code gets the new period. The stored deadline follows one period later, for the cancel's
+        # handlers.
         if self.is_timing_shield:
             period_us = self.period_us if abandoned_step is None else NEVER_US
             until = max(until, self._claim.owner.clock.now()) + period_us
@@ -85,7 +112,7 @@ class CleanupClock:
         self._write_buffer.send(c.AwaitStopped(self._claim.epoch, abandoned_step, until))
 
     def exclude_retry_delay(self, until: int) -> None:
-        """Extend the current period by a step's retry delay. Delays that overlap are added once."""
+        """Extend the current period by a step's retry delay that ends at `until`. Overlapping delays count once."""
         since = max(self._claim.owner.clock.now(), self._delayed_until)
         delay_us = min(until - since, self._delays_left_us)
         if delay_us <= 0:
@@ -97,11 +124,16 @@ class CleanupClock:
         self._write_buffer.send(c.ExtendCleanup(self._claim.epoch, delay_us))
 
     def end_of_wait_for(self, child: RunState, since: int) -> int:
-        """Return until when to wait for a cancelled child run, whose retry delays do not count here either."""
+        """Return until when to wait for a child run that was cancelled at `since`.
+
+        That is the child's own deadline, but at most one period plus the retry delays that both runs allow. The result
+        is 0 if the child has no deadline.
+        """
         delays_us = min(_allowed_delays_us(self._claim.state), _allowed_delays_us(child))
         return min(child.cancel_deadline or 0, since + self.period_us + delays_us)
 
     def _end_shield_at(self, at: int | None) -> None:
+        """Set `shield_ends_at`, and schedule a `pump` for that instant, which delivers the cancel. None clears both."""
         if self._alarm is not None:
             self._alarm.cancel()
         self.shield_ends_at = at

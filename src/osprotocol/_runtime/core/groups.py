@@ -1,4 +1,12 @@
-"""How one branch of a gather, a map or a race stops the others."""
+"""Stops the other branches of a gather, a map or a race, after one branch has failed or won.
+
+`stop` ends the waits of those branches at once, but lets their running steps finish. `cancellable` wraps each operation
+of a branch's code, and turns the stop into exactly one `CancelledError`, after which the code may run its cleanup. An
+operation that is already part of a cleanup, such as a step in a `finally` block, is *shielded* and continues.
+
+Where the code is gets read from its frames (`_introspection/cleanup.py`). These rules differ between releases, and a
+replay has to stop each branch as its first pass did. So several functions check which release recorded the stop.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +27,14 @@ from osprotocol._runtime.stored.markers import FinishingStep, ResolvedClauses
 
 
 def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> None:
-    """Stop the branches of a group. Waits end now; running steps finish first, or are killed.
+    """Stop the branches of a group. Their waits end now, and their running steps finish first.
+
+    In a race, the losers' steps that execute in processes are stopped instead.
 
     Args:
-        attempt: has the branches.
-        group: the group.
-        only: the group's only branch, if that branch has spawned no others.
+        attempt: the attempt that has the branches.
+        group: the group to stop.
+        only: the group's only branch, if that branch has spawned no others. It saves a search of all branches.
     """
     group.note_stop(cleans_up=_cleans_up(attempt, group))
     branches: Iterable[Branch] = list(attempt.scheduler.branches.values()) if only is None else (only,)
@@ -32,6 +42,7 @@ def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> No
         branch.note_stop(partial(_judge_stop, attempt))
         if attempt.sagas is not None and branch.is_stopped:
             _keep_step_through_crash(attempt, branch)
+        # A branch that waits for a nested group continues when that group's branches have ended.
         if branch.is_stopped and branch.step is None and type(branch.wait) is not Join:
             _end_wait(attempt, branch)
     if group.is_race:
@@ -39,29 +50,34 @@ def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> No
 
 
 def _judge_stop(attempt: Attempt, branch: Branch) -> StopEffect:
-    """Return whether the operation of a stopped branch continues, and whether its code then has to get the cancel.
+    """Return whether a stopped branch's operation continues, and whether its code has to receive the cancel.
 
-    Releases up to 0.5.0 judged `except` clauses by their spelling, and the stops that they recorded replay in that way.
+    The answer depends on what the surrounding `except` clauses catch. Releases up to 0.5.0 judged a clause by the
+    spelling of its class name, instead of resolving the name, and the stops that they recorded replay in that way.
+    Where the two methods disagree about a new stop, a marker records that the names were resolved.
     """
     resolved = _read_blocks(branch, by_spelling=False)
     spelled = _read_blocks(branch, by_spelling=True)
     if resolved == spelled or attempt.claim.is_over or _is_spelled_in_journal(attempt, branch.position):
         return spelled
     attempt.write_buffer.require_format(FINISHED_WORK)
-    attempt.journal.mark(branch.position, ResolvedClauses())  # the records that a retry inherits have no format
+    # The format is not enough, because the records that a retry inherits have none.
+    attempt.journal.mark(branch.position, ResolvedClauses())
     return resolved
 
 
 def _read_blocks(branch: Branch, *, by_spelling: bool) -> StopEffect:
+    """Return the effect of a stop, according to the `try` and `with` blocks in which a branch's code is suspended."""
     frames = list(frames_of(branch.code))
-    # Before a `finally` block, the step that was already called returns its result, as in earlier releases.
+    # In a `try` block that has a `finally` block, a step that was already called returns its result, as it did in
+    # earlier releases.
     if branch.may_be_shielded and (is_in_cleanup(frames) or is_before_finally(frames, by_spelling=by_spelling)):
         return StopEffect(is_shielded=True, handles_cancel=False)
     return StopEffect(is_shielded=False, handles_cancel=handles_cancel(branch.code, by_spelling=by_spelling))
 
 
 def _is_spelled_in_journal(attempt: Attempt, position: str) -> bool:
-    """Return whether a release up to 0.5.0 has recorded the stop of the operation at a position."""
+    """Return whether the stop at a position is being replayed, and was recorded by a release up to 0.5.0."""
     history, cause = attempt.history, attempt.cursor.last_delivered
     is_replayed = not attempt.journal.has_new_outcome and history.has_passed(position)
     has_new_cause = cause is not None and cause.format >= FINISHED_WORK
@@ -69,6 +85,11 @@ def _is_spelled_in_journal(attempt: Attempt, position: str) -> bool:
 
 
 def _end_wait(attempt: Attempt, branch: Branch) -> None:
+    """Interrupt whatever a stopped branch is waiting for, unless its outcome is still to be delivered.
+
+    A draining operation, such as a child run, is awaited to its end. It is withdrawn only if the branch has lost a
+    race.
+    """
     wait, position = branch.wait, branch.position
     if branch.hosted is not None:
         branch.hosted.stop()
@@ -83,9 +104,11 @@ def _end_wait(attempt: Attempt, branch: Branch) -> None:
 
 
 def _keep_step_through_crash(attempt: Attempt, branch: Branch) -> None:
-    """Let the running step of a stopped branch in a nested group finish, even if that takes another pass.
+    """Let the running step of a stopped branch in a nested group finish, even if a crash interrupts the step.
 
-    If a replay dropped it, its group would end earlier than it did, and stop sagas beside it that have gone on.
+    The first pass records a marker for the step. A replay that finds the marker, but no outcome, executes the step
+    again. If the replay dropped the step, its group would end earlier than in the first pass, and would stop parallel
+    sagas that had continued meanwhile.
     """
     is_nested = branch.parent is not None and branch.parent.group is not None
     if not is_nested or host_of(branch.position) or attempt.claim.is_over:
@@ -100,27 +123,35 @@ def _keep_step_through_crash(attempt: Attempt, branch: Branch) -> None:
 
 
 def _cleans_up(attempt: Attempt, group: BranchGroup) -> bool:
-    """Return False if the group was first stopped without cleanup, as up to 0.2.0: it must not run late."""
+    """Return whether the branches of a group that is being stopped may run their cleanup.
+
+    Releases up to 0.2.0 stopped branches without a cleanup. If such a release first stopped this group, the result is
+    False, because the cleanup must not run late in a replay.
+    """
     history = attempt.history
     if not history.recorded or history.markers.has_cleanup_in(group.position):
         return True
-    # A retry's copies look as old as that, and it has dropped the cleanups of the sagas that it begins again.
+    # With sagas, the format of the cause proves nothing. The records that a retry inherits look as old as 0.2.0, and
+    # the retry has dropped the cleanup markers of the sagas that it begins again.
     cause = attempt.cursor.last_delivered if attempt.sagas is None else None
-    is_own = cause is not None and cause.position.startswith(f"{host_of(group.position) or group.position}.")
-    is_old = cause is not None and is_own and cause.format < STABLE_REPLAY and not attempt.journal.has_new_outcome
-    return not (is_old or history.has_passed(after(group.position)))
+    is_cause_in_group = cause is not None and cause.position.startswith(f"{host_of(group.position) or group.position}.")
+    is_old_stop = (
+        cause is not None and is_cause_in_group and cause.format < STABLE_REPLAY and not attempt.journal.has_new_outcome
+    )
+    return not (is_old_stop or history.has_passed(after(group.position)))
 
 
 def _may_begin(attempt: Attempt, branch: Branch) -> bool:
-    """Return whether a stopped branch may begin the step that it is calling, which is true in a cleanup block."""
+    """Return whether a stopped branch may begin the step that it is calling, because the step is part of a cleanup."""
     frames = list(frames_of_branch())
     if is_in_cleanup(frames):
         return True
     if not is_before_finally(frames, by_spelling=True):
         return False
     if is_in_handler(frames):
-        return True  # it got the failure of its step instead of a cancel, and may be compensating
-    # Releases up to 0.4.0 also began the remaining steps of the `try` block.
+        return True  # The branch received its step's failure instead of a cancel, and may be compensating for it.
+    # Releases up to 0.4.0 also began the remaining steps of the `try` block. Replay those that they recorded. Otherwise
+    # skip the step, and keep their workers from the run.
     has_begun = after(branch.position) in attempt.history.recorded
     if not has_begun:
         attempt.write_buffer.require_format(STOPPED_WORK)
@@ -128,10 +159,17 @@ def _may_begin(attempt: Attempt, branch: Branch) -> bool:
 
 
 async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Coroutine[Any, Any, Any]) -> Any:
-    """Perform an operation for the code of a branch, and raise one `CancelledError` in it if the branch is stopped.
+    """Perform an operation for a branch's code, and raise one `CancelledError` in the code if the branch is stopped.
 
-    A running step finishes first. Without a cleanup block around it, the code still gets the outcome, which it may need
-    to compensate, and is cancelled at its next operation. Inside one, the cleanup has to see the cancel.
+    A running step finishes first. If no cleanup block surrounds the step, the code still receives its outcome, which it
+    may need in order to compensate, and is cancelled at its next operation. Inside such a block, the code receives the
+    cancel instead, because a cleanup that saw success might commit the work.
+
+    Args:
+        attempt: the attempt that has the branch.
+        branch: the branch whose code has called the operation.
+        name: the name of the operation, for a warning.
+        operation: the coroutine that performs the operation.
     """
     try:
         value = await branch.perform(operation, is_shielded=branch.may_be_shielded and _may_begin(attempt, branch))
@@ -148,8 +186,8 @@ async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Co
             if attempt.cursor.continuing and attempt.cursor.is_left_behind(branch.position):
                 text = f"a branch got the result of {name} after another had called ctx.continue_with"
                 advice = "handle calls and messages in one loop, and end the chapter there"
-                lost = f"chapter {attempt.history.chapter + 1} lacks what it did with it"
-                attempt.claim.warn_once(f"{text}, so {lost}; {advice}")
+                consequence = f"chapter {attempt.history.chapter + 1} lacks what it did with it"
+                attempt.claim.warn_once(f"{text}, so {consequence}; {advice}")
             return value
     attempt.cancellation.begin_cleanup(branch)
     raise asyncio.CancelledError(STOPPED)

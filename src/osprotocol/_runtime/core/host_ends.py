@@ -1,7 +1,11 @@
-"""When the code of a `ctx.host` has to end in a replay of a run with sagas.
+"""Keeps the replay of a run with sagas from overtaking the end of the code in a `ctx.host`.
 
-That end has no record, and takes some turns of the loop. If a later outcome overtook it and stopped its branch, the
-replay would miss a step or an undo, or roll back a block that has completed.
+The end of such *hosted code* has no record, and takes a few iterations of the event loop. If the replay delivered a
+later outcome first, and that outcome stopped the branch, the replay would miss a step or an undo, or roll back a block
+that had completed.
+
+So `HostEnds` infers the end from the journal: hosted code had ended before the operation that follows it began.
+`Attempt` checks `HostEnds.is_any_late` and `HostEnds.let_catch_up` before it replays each outcome.
 """
 
 from __future__ import annotations
@@ -21,7 +25,13 @@ from osprotocol._runtime.stored.markers import Cleanup
 
 @dataclass
 class _Span:
-    """The first and last event of an operation or group, and when it began. Most steps are recorded only at the end."""
+    """The part of the journal that an operation or a group covers.
+
+    Attributes:
+        first: the number of its first event.
+        last: the number of its last event.
+        started_at: when it began. Most steps are recorded only at their end, so this can be long before `first`.
+    """
 
     first: int
     last: int
@@ -34,23 +44,25 @@ class _Span:
 class _Operation(NamedTuple):
     """A position, split so that the operations of a branch sort in the order of their calls."""
 
-    branch: str  # the position without its last number
+    branch: str  # The position without its last number.
     number: int
 
 
 class _Bounds(NamedTuple):
     """The records between which hosted code had ended."""
 
-    last_own: int  # the number of the last event of its own operations; 0 if it has none
-    following: _Span  # of the next operation behind it
+    last_own: int  # The number of the last event of the hosted code's operations; 0 if it has none.
+    following: _Span  # The span of the next operation after the `ctx.host`.
 
 
 class HostEnds:
-    """Hosted code had ended before the next operation behind it began."""
+    """Tracks the hosted code that is running in a replay, and decides whether the next outcome must wait for it."""
 
     def __init__(self, cursor: ReplayCursor) -> None:
         self._cursor = cursor
+        # The running hosted code that a recorded operation follows.
         self._bounds_by_host: dict[HostedCode, _Bounds] = {}
+        # The running hosted code that no group stopped in an earlier pass, with the number of its last event.
         self._last_event_by_unstopped: dict[HostedCode, int] = {}
         self._span_by_operation: dict[_Operation, _Span] = {}
         for position, record in cursor.history.recorded.items():
@@ -63,9 +75,9 @@ class HostEnds:
         self._operations = sorted(self._span_by_operation)
 
     def add(self, hosted: HostedCode, position: str) -> None:
-        """Note that hosted code begins at a position."""
-        own = self._span_by_operation.get(next(_levels_of(position)))
-        last_event = 0 if own is None else own.last
+        """Note that hosted code begins in the `ctx.host` at a position."""
+        host_span = self._span_by_operation.get(next(_levels_of(position)))
+        last_event = 0 if host_span is None else host_span.last
         following = self._span_behind(position)
         if following is not None:
             self._bounds_by_host[hosted] = _Bounds(last_event, following)
@@ -74,9 +86,14 @@ class HostEnds:
         self._tell_cursor()
 
     def _tell_cursor(self) -> None:
+        """Turn the replay's fast path off while any hosted code is tracked, because that path skips these checks."""
         self._cursor.set_awaits_hosts(bool(self._bounds_by_host or self._last_event_by_unstopped))
 
     def _span_behind(self, position: str) -> _Span | None:
+        """Return the span of the next recorded operation after a position; None if there is none.
+
+        If the position is the last of its branch, the search continues after each group around it.
+        """
         for operation in _levels_of(position):
             index = bisect_right(self._operations, operation)
             if index < len(self._operations) and self._operations[index].branch == operation.branch:
@@ -90,23 +107,28 @@ class HostEnds:
         self._tell_cursor()
 
     def let_catch_up(self) -> bool:
-        """Give some turns to code that no group stopped, and that has all its outcomes. Return whether it gets any.
+        """Give hosted code a few loop iterations in which to end, and return whether the replay has to wait for that.
 
-        The journal does not always show when it ended. It may depend on another branch, so this wait is bounded.
+        This applies once some code that no group stopped has received all its outcomes. The journal does not always
+        show when that code ended. Its end may also depend on another branch, so the wait is bounded.
         """
         expected = self._cursor.expected
         if expected is None:
             return False
-        if all(last >= expected.last.number for last in self._last_event_by_unstopped.values()):
+        if all(last_event >= expected.last.number for last_event in self._last_event_by_unstopped.values()):
             return False
         return any(hosted.catches_up() for hosted in (*self._last_event_by_unstopped, *self._bounds_by_host))
 
     @property
     def is_any_late(self) -> bool:
-        """Whether the next record has to wait. Changed code that cannot get to its end holds nothing up."""
+        """Whether the next record has to wait for hosted code that had already ended when it was written.
+
+        Code that cannot continue, for example because it was edited, does not hold the replay up.
+        """
         return any(hosted.may_continue and self._had_ended(bounds) for hosted, bounds in self._bounds_by_host.items())
 
     def _had_ended(self, bounds: _Bounds) -> bool:
+        """Return whether the hosted code with these bounds had ended before the next record to be replayed."""
         last_own, following = bounds.last_own, bounds.following
         if self._cursor.next_position == CANCEL:
             return max(last_own, following.first) < self._cursor.history.cancel.event
@@ -115,7 +137,7 @@ class HostEnds:
 
 
 def _levels_of(position: str) -> Iterator[_Operation]:
-    """Yield the operation at a position, and each group around it."""
+    """Yield the operation at a position, and then each group around it, innermost first."""
     for level in (position, *groups_around(position)):
         branch, _, number = level.rpartition(".")
         yield _Operation(branch, int(number))

@@ -309,7 +309,9 @@ class OutcomeQueue:
         """
         scheduler, until = self._scheduler, item.moment.at + race.lag
         if not race.lag or until < self._clock.now() or self._steps:
-            return False  # A finished step in `_steps` is queued behind this item, so it has not beaten the item.
+            # If a step has already finished (`_steps`), the queue has ordered it, and this item is no later than that
+            # step.
+            return False
         has_ending_child = any(its_race is race and not wait.done() for wait, its_race in self._withdrawn.items())
         if not has_ending_child and not (
             scheduler.busy and any(branch.works_in(race) for branch in scheduler.branches.values())

@@ -1,6 +1,12 @@
-"""`Shield`: holds a run's cancel back while its code is in a `finally` block, for one cleanup period.
+"""Decides whether a run's cancel has to wait for a cleanup that the code has already begun.
 
-The journal needs no record of that: it has the block's steps, and then the delivery of the cancel.
+asyncio would raise a cancel in the middle of a `finally` block, and a durable run can stay in such a block for days. So
+if a cancel finds a branch in a cleanup, `Cancellation` holds the cancel back for up to one cleanup period, and the
+branches that the `Shield` *covers* continue meanwhile. The journal needs no record of that: it has the block's steps,
+followed by the delivery of the cancel.
+
+Cleanups are recognized from the code's frames (`_introspection/cleanup.py`). A plain `except` block is not shielded,
+because it may be a fallback that the cancel is meant to stop; `interrupted_cleanup` reports it instead.
 """
 
 from __future__ import annotations
@@ -16,6 +22,7 @@ from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.replay.history import History
 
 _EFFECTS = ("ctx.step", "ctx.start", "ctx.run")
+"""The operations that have an effect outside the run, as opposed to those that only wait."""
 
 
 class Shield:
@@ -28,9 +35,10 @@ class Shield:
     def __init__(self, scheduler: Scheduler, history: History, clock: CleanupClock, children: Container[str]) -> None:
         self._scheduler, self._history, self._clock = scheduler, history, clock
         self._children = children
-        # Where the cancel found the code that it interrupts.
+        # The positions of the operations that were outside any cleanup when the cancel arrived. They are never covered.
         self._exposed = {branch.position for branch in _leaves(scheduler) if not is_in_cleanup(stack_of(branch))}
         self._unfinished: list[Branch] = []
+        """The branches whose cleanup could still make progress when `is_needed` last searched for them."""
 
     def covers(self, branch: Branch) -> bool:
         """Return whether the current operation of a branch is part of a cleanup."""
@@ -39,17 +47,22 @@ class Shield:
         if branch.position in self._exposed or type(branch.wait) is StopWait:
             return False
         frames = stack_of(branch)
-        # An error that leaves the block may enter a handler that the cancel would have entered.
+        # An error that leaves the `finally` block may enter a handler that the cancel would have entered too. That
+        # handler is covered as well.
         return is_in_cleanup(frames) or is_in_cancel_handler(frames)
 
     def is_needed(self) -> bool:
-        """Return whether some cleanup can get further in the time that is left. All branches are suspended."""
+        """Return whether some cleanup can still make progress in the time that is left.
+
+        Call this only while all branches are suspended. Before the shield's period has begun, a full period is assumed.
+        """
         ends_at, now = self._clock.shield_ends_at, self._scheduler.claim.owner.clock.now()
         if ends_at is None:
             ends_at = now + self._clock.period_us
         if now >= ends_at:
             return False
-        # One such branch is enough, so a large fan-out is not searched after each of its steps.
+        # One unfinished branch is enough, so check those from the last search first. Otherwise a large fan-out would be
+        # searched again after each of its steps.
         while self._unfinished and not self._is_unfinished(self._unfinished[-1], ends_at):
             self._unfinished.pop()
         if not self._unfinished:
@@ -57,30 +70,36 @@ class Shield:
         return bool(self._unfinished)
 
     def _is_unfinished(self, branch: Branch, ends_at: int) -> bool:
+        """Return whether the cancel has to wait for a branch, given that the shield's period ends at `ends_at`."""
         if branch.task not in self._scheduler.branches or type(branch.wait) is Join:
             return False
         is_stopping = branch.step is not None and branch.has_pending_cancel
         if is_stopping and self._clock.is_timing_shield:
-            return True  # a second cancel would interrupt the step's own cleanup
+            return True  # The step is already stopping, and a second cancel would interrupt its own cleanup.
         return self.covers(branch) and (branch.is_foreign or not self._waits_in_vain(branch, ends_at))
 
     def _waits_in_vain(self, branch: Branch, ends_at: int) -> bool:
+        """Return whether a branch waits for something that will not let its cleanup continue before `ends_at`."""
         scheduler, position = self._scheduler, branch.position
         if position in self._children:
-            return position in self._history.answered and not scheduler.pending_lookups  # cancelled with this run
+            # A child run that has ended, and whose outcome is not being read, was cancelled together with this run.
+            return position in self._history.answered and not scheduler.pending_lookups
         if position in scheduler.answers or branch.operation.startswith("ctx.wait_for"):
-            return True  # a cancelled run asks nobody
+            return True  # Nobody answers the requests of a cancelled run.
         return branch.operation == "ctx.sleep" and branch.wait is not None and branch.wait.due_at >= ends_at
 
     def retry_delays(self) -> Iterator[int]:
-        """Yield the ends of the retry delays in which the cancel has found cleanup steps."""
+        """Yield when the retry delay of each cleanup step ends; 0 for a step that waits for something else.
+
+        This uses the branches that the last call of `is_needed` found.
+        """
         for branch in self._unfinished:
             if branch.operation == "ctx.step" and branch.wait is not None:
                 yield branch.wait.due_at
 
 
 def interrupted_cleanup(scheduler: Scheduler) -> str | None:
-    """Say which cleanup the run's cancel interrupts if it is raised now; None if it interrupts none."""
+    """Describe the cleanup that the run's cancel would interrupt if it were raised now; None if there is none."""
     for branch in _leaves(scheduler):
         for stack in _stacks_of(branch):
             if (problem := _interrupted_in(branch, stack)) is not None:
@@ -89,31 +108,35 @@ def interrupted_cleanup(scheduler: Scheduler) -> str | None:
 
 
 def _stacks_of(branch: Branch) -> list[list[FrameType]]:
-    """Return the stack of a branch; for a `ctx.host`, also with the frames of each task."""
+    """Return the stack of a branch and, for a `ctx.host`, that stack extended by the frames of each hosted task."""
     stack = stack_of(branch)
     tasks = () if branch.hosted is None else branch.hosted.tasks
     return [stack, *([*stack, *application_frames(task)] for task in tasks)]
 
 
 def _interrupted_in(branch: Branch, stack: list[FrameType]) -> str | None:
+    """Describe the outermost cleanup in a stack that a cancel would interrupt; None if there is none."""
     has_effect = branch.operation in _EFFECTS and not branch.is_foreign
-    what = branch.operation
+    operation = branch.operation
     if branch.step is not None:
         step_name, _ = branch.step
-        what = f"step {step_name!r}"
+        operation = f"step {step_name!r}"
     for depth, frame in enumerate(stack, 1):
         line = current_line(frame)
-        where = f"in {line.code.co_qualname}, line {line.number}"
+        location = f"in {line.code.co_qualname}, line {line.number}"
         if is_in_cleanup([frame]):
-            return f"a `finally` or `async with` block {where}"
+            return f"a `finally` or `async with` block {location}"
         if has_effect and is_in_handler([frame]):
-            return f"{what} in an `except` block {where}"
+            return f"{operation} in an `except` block {location}"
         if has_more_to_handle(frame, stack[depth:]):
-            return f"a wait in an `except` block {where}, so the rest of that block was skipped"
+            return f"a wait in an `except` block {location}, so the rest of that block was skipped"
     return None
 
 
 def _leaves(scheduler: Scheduler) -> list[Branch]:
-    """Return the branches whose own operations a cancel interrupts."""
+    """Return the branches whose own operations a cancel interrupts.
+
+    That excludes the branches that only wait for a group or a rollback, and those that run undos.
+    """
     branches = scheduler.branches.values()
     return [branch for branch in branches if type(branch.wait) not in (Join, RollbackWait) and not branch.rolls_back]
