@@ -1,7 +1,9 @@
-"""Accounts for every record: nothing new starts, and the run does not end, until the code has claimed them all.
+"""Checks that replayed code makes every call that the journal has recorded.
 
-The code claims a record by making the same call at its position. Unchanged code has done so for every record by the
-time that it has received all recorded outcomes. Workers and `osp check` both get their verdict here.
+The code *claims* a record by making the same call at the record's position. Unchanged code has claimed every record by
+the time it has received all recorded outcomes, so a record that stays unclaimed means that the code has changed.
+Nothing new starts, and the run does not end, until all records are claimed. Workers and `osp check` both use these
+functions, so they reach the same verdict.
 """
 
 from __future__ import annotations
@@ -26,37 +28,48 @@ from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.markers import UnreadAnswer
 
 _CALLS_OF_SAGAS = (STARTED, UNDO_REGISTERED, COMPLETED)
+"""The records of a `ctx.saga` that the code always has to claim: the block's start, each undo, and the block's end."""
 
 
 class _Level(NamedTuple):
-    """How far a branch has got under one prefix: its own, or that around a block of `ctx.saga` that it is in."""
+    """How far a branch has got under one prefix of positions.
+
+    A branch has one level, plus another for each `ctx.saga` block that it is in.
+    """
 
     prefix: str
-    operations: int  # how many it has called under that prefix
-    is_inside_last: bool  # code still runs in the last of them, which is a block or a `ctx.host`
+    operations: int  # How many operations the branch has called under this prefix.
+    is_inside_last: bool  # Code is still running inside the last operation, which is a saga block or a `ctx.host`.
 
 
 def open_records(caller: Caller) -> dict[str, Recorded]:
-    """Return the operations that have begun and whose outcome the code has not received, by position.
+    """Return the records that the code has to claim apart from receiving their outcomes, by position.
 
-    Those that the journal itself has left behind do not count: the losers of races, and what a release passed over.
-    Nor do those that a failure interrupted, if the code is the same: its next attempt may take another path.
-    Likewise, a step that a stop interrupted counts only after an edit. A registered undo always counts, and
-    so do the edges of a saga: a timeout must not roll back a block whose end the replay has yet to reach.
+    These are the operations that have begun and have no recorded outcome, with three exceptions:
+
+    - Operations that the journal has left behind: the losers of races, and those that an old release skipped.
+    - Operations that a failure interrupted, if the code is unchanged. Its next attempt may take another path.
+    - Steps that were running when an earlier pass stopped, if the code is unchanged.
+
+    A registered undo always counts, and so do the start and the end of a saga. Otherwise a timeout could roll back a
+    block whose end the replay has yet to reach.
     """
     recorded = caller.history.recorded
     unfinished = (record for record in recorded.values() if record.completed is None)
-    found = {record.position: record for record in unfinished if not _may_take_other_path(caller, record)}
-    has_later_records = bool(found) and next(iter(found)) != next(reversed(recorded))
+    open_by_position = {record.position: record for record in unfinished if not _may_take_other_path(caller, record)}
+    # Only a later record can leave another behind. Skip the search if the only open record is the newest.
+    has_later_records = bool(open_by_position) and next(iter(open_by_position)) != next(reversed(recorded))
     if has_later_records:
-        found = _not_left_behind(caller.history, found)
+        open_by_position = _not_left_behind(caller.history, open_by_position)
     if caller.history.counts[STARTED]:
-        found |= {position: record for position, record in recorded.items() if record.last.type in _CALLS_OF_SAGAS}
-    return found
+        open_by_position |= {
+            position: record for position, record in recorded.items() if record.last.type in _CALLS_OF_SAGAS
+        }
+    return open_by_position
 
 
 def _may_take_other_path(caller: Caller, unfinished: Recorded) -> bool:
-    """Return whether a failure or a stop has interrupted an operation of this same code."""
+    """Return whether a failure or a stop interrupted an operation, and the code has not changed since."""
     history = caller.history
     is_from_failed_attempt = unfinished.last.number <= history.retry_event
     if is_from_failed_attempt and unfinished.code == caller.workflow.code:
@@ -65,21 +78,26 @@ def _may_take_other_path(caller: Caller, unfinished: Recorded) -> bool:
 
 
 def _not_left_behind(history: History, unfinished: dict[str, Recorded]) -> dict[str, Recorded]:
+    """Return the unfinished records that no later pass has moved beyond or replaced, by position."""
     operations = {position for position, record in history.recorded.items() if record.kind not in ("value", SAGA)}
     groups = {group for position in operations for group in groups_around(position)}
     reached = furthest(operations)
-    found = {}
+    still_open = {}
     for position, record in unfinished.items():
         is_passed = is_past(reached, after(position)) or is_answer_passed(history, record)
-        # Other code has put a group in its place, or an operation in the place of its group.
+        # Changed code has recorded a group at this position, or a single operation in place of a group around it.
         is_replaced = position in groups or not operations.isdisjoint(groups_around(position))
         if not (is_passed or is_replaced):
-            found[position] = record
-    return found
+            still_open[position] = record
+    return still_open
 
 
 def is_stuck(cursor: ReplayCursor, scheduler: Scheduler, pending_work: PendingWork) -> bool:
-    """Return whether a record is unclaimed, and the suspended code cannot claim it, even with an edited hosted call."""
+    """Return whether the suspended code can never claim the record that the replay expects next.
+
+    If the record is inside a `ctx.host`, the hosted code first gets the chance to assign it to an edited call. That is
+    a side effect of this function.
+    """
     missing = cursor.expected
     if missing is None or missing.position in scheduler.waits or scheduler.pending_lookups:
         return False
@@ -88,15 +106,19 @@ def is_stuck(cursor: ReplayCursor, scheduler: Scheduler, pending_work: PendingWo
         return True
     if pending_work.may_call_unprompted:
         return False
-    host = group_of(missing.position)
-    hosted = next((one.hosted for one in branches if one.position == host), None)
+    host_position = group_of(missing.position)
+    hosted = next((branch.hosted for branch in branches if branch.position == host_position), None)
     return hosted is None or not hosted.renumber(missing)
 
 
 def _is_passed(branches: Iterable[Branch], position: str) -> bool:
-    """Return whether the innermost live branch around a position has reached or passed it."""
-    around = (level for branch in branches for level in _levels_of(branch) if position.startswith(level.prefix))
-    innermost = max(around, key=lambda level: len(level.prefix))
+    """Return whether the innermost live branch around a position has already reached or passed that position.
+
+    For example, ``3.2.4`` is passed once branch ``3.2`` has called four operations. If that branch is not alive, it is
+    passed once the workflow has called three, unless code is still running inside the third.
+    """
+    levels_around = (level for branch in branches for level in _levels_of(branch) if position.startswith(level.prefix))
+    innermost = max(levels_around, key=lambda level: len(level.prefix))
     number, is_in_group, _ = position.removeprefix(innermost.prefix).partition(".")
     if innermost.operations != int(number):
         return innermost.operations > int(number)
@@ -104,17 +126,20 @@ def _is_passed(branches: Iterable[Branch], position: str) -> bool:
 
 
 def _levels_of(branch: Branch) -> Iterator[_Level]:
-    """Yield the levels of a branch, from the outermost."""
+    """Yield the levels of a branch, outermost first."""
     for outer in branch.outside:
         yield _Level(outer.prefix, outer.operations, is_inside_last=True)
     yield _Level(branch.prefix, branch.count, is_inside_last=branch.hosted is not None)
 
 
 def account_for_unread(journal: Journal, position: str, stop: Callable[[Difference], None]) -> None:
-    """Note that a branch was stopped before it got a recorded answer, unless an earlier pass has used that answer.
+    """Record that a branch was stopped before it received the answer to the request at a position.
+
+    If an earlier pass did receive that answer and continued, changed code has given the race another winner. `stop` is
+    then called with the difference, unless the code is the same or the record is from a release up to 0.2.0.
 
     Raises:
-        Unwind: one has, so new code has changed the winner of a race. The run was stopped.
+        Unwind: `stop` was called.
     """
     history, recorded = journal.history, journal.history.recorded.get(position)
     if journal.claim.is_over or history.markers.has(position, UnreadAnswer()):
@@ -132,6 +157,6 @@ def may_be_unread(history: History, request: Recorded) -> bool:
 
 
 def not_claimed(missing: Recorded, how: str) -> Difference:
-    """Describe a record that the code has not claimed. `how` says what it did instead."""
+    """Describe a record that the code has not claimed. `how` says what the code did instead, as in "it returned"."""
     text = f"At position {missing.position}, the journal has {missing.description}, but the code does not: {how}"
     return Difference(missing.position, missing.description, f"nothing: {how}", text, {})

@@ -1,7 +1,13 @@
-"""One attempt of a run in this process: it composes the parts of the interpreter, and decides what happens next.
+"""`Attempt`, the execution of a claimed run in this process, and the protocols that it needs of its worker.
 
-The rule that makes replay exact: an outcome is delivered only while all branches are suspended, one outcome at a time,
-in the order in which the outcomes entered the journal. Live and replayed outcomes take the same path.
+An attempt composes the parts of the interpreter, and decides what happens next. One rule makes replay exact: an outcome
+is delivered only while all branches are suspended, one outcome at a time, in the order in which the outcomes entered
+the journal. New and replayed outcomes take the same path, through `Attempt.pump`.
+
+A *branch* is the workflow's function or one member of a gather, map or race. *Hosted code* runs inside `ctx.host`, and
+creates its own tasks. A *hold* is a reason why nothing new may start, such as a pause. A *mismatch* is a difference
+between the code and its journal, and a *patch* is a call of `ctx.patched`, with which changed code keeps old runs on
+their old path.
 """
 
 from __future__ import annotations
@@ -58,27 +64,40 @@ from osprotocol.workflow import StepDefinition, Workflow
 T = TypeVar("T")
 
 executing_attempt: ContextVar[Attempt | None] = ContextVar("osprotocol_attempt", default=None)
-"""The attempt whose code or step runs in this context."""
+"""The attempt whose workflow code or step is running in the current context."""
 
 
 class Limits(Protocol):
-    """The limits of steps, which all workers share; see `_engine/worker/step_limits.py`."""
+    """The concurrency and rate limits of steps, which all workers share; see `_engine/worker/step_limits.py`."""
 
     def ask(self, write_buffer: WriteBuffer, wanted: LimitedCall, on_answer: Callable[[bool], None]) -> StepSlot:
-        """Take a slot, or join the queue. The slot must be released unless the answer is False."""
+        """Take a slot for a step, or join the limit's queue.
+
+        `on_answer` is called after the commit, with whether the step got the slot. The returned slot must be released
+        unless that answer is False.
+        """
 
     def release(self, slot: StepSlot, pause_ms: int = 0) -> None:
-        """Free a slot, and let no try of its limit begin for a while."""
+        """Free a slot, and let no try under its limit begin for `pause_ms`."""
 
     def step_aside(self, write_buffer: WriteBuffer, position: str) -> None:
-        """Pass on the room that is kept for a woken step, which cannot use it now."""
+        """Pass on the capacity that is reserved for a woken step, because the step cannot use it now."""
 
     def leave(self, write_buffer: WriteBuffer, position: str, *, has_lost_limit: bool = False) -> None:
-        """Take a step out of its queue, if it is in one. A deploy may have removed its limit."""
+        """Remove a step from its queue, if it is in one. `has_lost_limit` means that a deploy removed the limit."""
 
 
 class Host(Owner, Protocol):
-    """Executes attempts: the worker of this process."""
+    """What an attempt and its operations need of the worker that executes it. This is unrelated to `ctx.host`.
+
+    Attributes:
+        liveness: reports whether other processes may consider this worker dead.
+        stall: which branch is occupying the event loop.
+        running: the steps that are executing in this worker.
+        attempts: the worker's attempts, by the key of their run.
+        accepts: the worker is taking new runs. It is false once the worker stops.
+        variables: the context variables with which the code of each attempt begins.
+    """
 
     readers: ReaderPool
     ids: Ids
@@ -102,16 +121,16 @@ class Host(Owner, Protocol):
         """Unwind the code of an attempt, and end the attempt with an error."""
 
     def end_halted(self, attempt: Attempt) -> None:
-        """End an attempt that is out of time, now that the undos of its sagas have run."""
+        """End an attempt that is out of time, after the undos of its sagas have run."""
 
     def diagnose(self, attempt: Attempt, difference: Difference) -> None:
-        """Rehearse the run of an attempt that has met a difference, and then release or stop it."""
+        """Run replay checks for an attempt that has a mismatch, and then release or stop its run."""
 
     def judge_cancel(self, attempt: Attempt) -> None:
         """Call `before_cancel`, and apply its verdict to the run."""
 
     async def call_back(self, key: int, name: str, function: Callable[..., Any], *args: Any) -> Any:
-        """Call a user's function. If it raises, the result is None, and the run is not affected."""
+        """Call a user's callback for the run with this key. If it raises, return None and leave the run unaffected."""
 
     def start_command(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> c.Start:
         """Return the command that starts a run."""
@@ -119,7 +138,7 @@ class Host(Owner, Protocol):
     def start_child(
         self, transaction: Transaction, start: c.Start, parent: RunState, position: str, before: Previous | None
     ) -> RunState:
-        """Start a child run, which may continue the run `before`."""
+        """Start a child run, and return its state. It may continue `before`, the child of an earlier attempt."""
 
     def start_detached(
         self, transaction: Transaction, workflow: Workflow[..., Any], start: c.Start, starter: RunState
@@ -130,52 +149,69 @@ class Host(Owner, Protocol):
         """Reject the functions in a start's options that only a worker of another queue could call."""
 
     def remember_options(self, run_id: str, options: RunOptions | None) -> None:
-        """Keep options with functions for as long as this process lives."""
+        """Keep a run's options in memory for as long as this process lives, if they contain functions."""
 
 
 class Sagas(Protocol):
-    """The open blocks of `ctx.saga`; see `operations/sagas/supervisor.py`."""
+    """The open `ctx.saga` blocks of an attempt; see `operations/sagas/supervisor.py`.
+
+    Code is *halted* if it may start nothing more, for example after a timeout, and its blocks roll back without it.
+    """
 
     @property
-    def has_open_block(self) -> bool: ...
+    def has_open_block(self) -> bool:
+        """Whether a block has begun, and has neither completed nor finished its rollback."""
 
-    def is_in_block(self, position: str) -> bool: ...
+    def is_in_block(self, position: str) -> bool:
+        """Return whether a position is inside an open block."""
 
     def is_being_undone(self, position: str) -> bool:
         """Return whether the rollback of a block around a position has begun, in this pass or an earlier one."""
 
     def advance(self) -> bool:
-        """Do what is due after the replay, and return whether that resumes a branch or ends the attempt."""
+        """Do the saga work that is due after the replay. Return whether that resumes a branch or ends the attempt."""
 
     def replay_halt(self) -> bool:
-        """If halted code will not get to the next record, start its rollback or pass over it, and return True."""
+        """Replay the next record if halted code will never reach it, and return whether that was the case.
+
+        The record either starts the rollback of its block, or is skipped.
+        """
 
     def can_abandon(self, position: str) -> bool:
         """Return whether a position is in a block whose recorded rollback can finish without its code."""
 
     def abandon_around(self, position: str) -> bool:
-        """Halt that code, unless another worker has the code that began the rollback. Return whether it is halted."""
+        """Halt the code, and finish the rollback around a position without it. Return whether the code is halted.
 
-    async def close_leftovers(self, root: Branch) -> None: ...
+        The result is False if another worker has the code version that began the rollback.
+        """
+
+    async def close_leftovers(self, root: Branch) -> None:
+        """Roll back the blocks that the workflow's function has left open, and fail the attempt if there are any."""
 
 
 class Attempt:
-    """The execution of a claimed run. It lives on the event loop, and writes only through the writer.
+    """The execution of a claimed run. It lives on the event loop, and writes only through its `WriteBuffer`.
 
-    Its parts own the state. Its methods are the rules that need several of them.
+    The attempt's parts own the state, and its methods are the rules that need several parts.
 
     Attributes:
-        intercept: for `testing.verify`: returns the definition to execute for a step.
-        assumed: the patches that a rehearsal takes without a record.
-        task_result: the JSON and the value that a task's step returned, if its run can store the same JSON.
-        sagas: None until its code calls `ctx.saga`.
-        host_ends: None until it replays a `ctx.host` of a run with sagas.
+        history: what the journal had recorded when this pass began.
+        cursor: how far this pass has got in the history.
+        caller: describes the calls of the code, so that they can be compared with records.
+        intercept: a hook for `testing.verify`, which returns the definition to execute in place of a step's own.
+        assumed: the names of the patches that a replay check treats as taken, although they have no record.
+        task_result: the JSON and the value that a task's step returned, if the run can store the same JSON as its
+            result.
+        sagas: None until the code calls `ctx.saga`.
+        host_ends: None until the attempt replays a `ctx.host` in a run with sagas.
     """
 
     intercept: Callable[[StepDefinition], StepDefinition] | None = None
     assumed: frozenset[str] = frozenset()
     task_result: tuple[bytes, Any] | None = None
     host_ends: HostEnds | None = None
+    # A replay check replaces these classes with ones that log and write nothing.
     _claim: ClassVar[type[Claim]] = Claim
     _buffer: ClassVar[type[WriteBuffer]] = WriteBuffer
 
@@ -198,33 +234,40 @@ class Attempt:
 
     @property
     def outcome_queue(self) -> OutcomeQueue:
-        """The outcomes and timers that its code waits for."""
+        """The outcomes and timers that the code waits for. The queue is created on first use."""
         if self._outcome_queue is None:
             self._outcome_queue = OutcomeQueue(self.journal, self.barrier)
         return self._outcome_queue
 
     @cached_property
     def matcher(self) -> Matcher:
-        """Compares the calls of its code with the records."""
+        """The matcher that compares the code's calls with their records."""
         return Matcher(self.caller)
 
     def keep_task_result(self, definition: StepDefinition, outcome: tuple[bytes, Any]) -> None:
-        """Spare a task's run the checks that its step's result has passed. No user code comes between the two."""
+        """Keep the JSON and the value of a task's step, so that the run's result need not be serialized again.
+
+        This is safe if both have the same declared type, because no user code runs between the step and the end of the
+        run.
+        """
         if definition.result.annotation == self.claim.workflow.output.annotation:
             self.task_result = outcome
 
     def begin_sagas(self, sagas: Sagas) -> None:
-        """Set `sagas`."""
+        """Attach the supervisor of the attempt's sagas, when the code first calls `ctx.saga`."""
         self.sagas = sagas
 
     def local(self, kind: type[T]) -> T:
-        """Return this attempt's instance of a class in which an operation or an adapter keeps its own state."""
+        """Return this attempt's instance of a class, which is created without arguments on first use.
+
+        Operations and adapters keep their own state for an attempt in such classes.
+        """
         return cast(T, self._locals[kind] if kind in self._locals else self._locals.setdefault(kind, kind()))
 
     # ----------------------------------------------------------------- branches
 
     def start(self, code: Coroutine[Any, Any, Any]) -> None:
-        """Start the workflow's code."""
+        """Start the workflow's code as the root branch, after determining which recorded calls it has to make."""
         history, workflow = self.history, self.claim.workflow
         if history.interrupted and not workflow._is_task:
             history.admit_interrupted(self.caller.has_written)
@@ -239,6 +282,7 @@ class Attempt:
         return branch
 
     async def _execute(self, coroutine: Coroutine[Any, Any, Any], branch: Branch) -> None:
+        """Run a branch's coroutine to its end. The end of the root branch ends the attempt."""
         result, error, stall = None, None, self.worker.stall
         branch.begin(coroutine)
         try:
@@ -250,31 +294,34 @@ class Attempt:
                 coroutine.close()
             self.scheduler.remove(branch)
         if branch.group is None:
-            # Not in a callback of the task: what the code returned shares a commit with its last step.
+            # Report the end here and not in a callback of the task, so that the run's result shares a commit with its
+            # last step.
             self.has_ended(error, result)
         if isinstance(error, Unwind):
-            error.__traceback__ = None  # its frames reference the wait that references it
+            error.__traceback__ = None  # Break a cycle: the frames refer to the wait, which refers to the error.
         del error
 
     def has_ended(self, error: BaseException | None, result: Any) -> None:
-        """Notify the worker that the workflow's function returned or raised."""
+        """Notify the worker that the workflow's function returned or raised, and cancel the attempt's timers."""
         self.worker.attempt_ended(self, error, result)
         if self.barrier.is_cancel_held_back:
             self.cancellation.clock.end_shield()
         if self._outcome_queue is not None:
             self._outcome_queue.close()
-            # Without cycles, all that the attempt holds is freed at once, and not by the garbage collector.
+            # Break the reference cycles, so that the attempt's memory is freed at once and not by the garbage
+            # collector.
             self.pending_work.watch(None)
             self._outcome_queue = None
 
     # --------------------------------------------------------------- operations
 
     def enter(self, call: CallSite) -> Branch:
-        """Return the branch that starts a context operation now.
+        """Check that the calling code may start a context operation, and return the branch that performs it.
 
         Raises:
-            WrongTaskError: the calling task is not this run's, or executes a step.
-            UsageError: its code misused the context before.
+            WrongTaskError: the calling task does not belong to this run, or is executing a step.
+            UsageError: the code has misused the context before.
+            Unwind: the attempt is over.
         """
         name, _, _ = call
         branch = self.scheduler.branch_here()
@@ -288,21 +335,31 @@ class Attempt:
             raise WrongTaskError(name, location_of(call), step_name)
         if self.claim.is_over or self.diagnostics.error is not None:
             self.diagnostics.reject_operation()
+        # The operation is part of a stopped branch's cleanup, so record where the branch received its cancel.
         if branch.cancelled_at:
             self.journal.mark(branch.cancelled_at, Cleanup())
         branch.note_operation(name)
         return branch
 
     async def pass_boundary(self, branch: Branch, *, durable: bool, waits_if_held: bool = True) -> None:
-        """Wait until something new may start: replay is over, and nothing holds the run or may stop the branch.
+        """Wait until a branch may start something new.
 
-        With `durable`, also wait until all that the code has seen is committed and the run is still this worker's.
-        Records of sibling branches that no code has seen need not be committed.
+        That is when the replay has caught up, nothing holds the run or is about to stop the branch, and earlier work
+        that was stopped has ended.
+
+        Args:
+            branch: the branch that wants to start an operation.
+            durable: also wait until every write that the code has seen is committed, and the run still belongs to this
+                worker. Every effect needs this. Records of sibling branches that no code has seen need not be
+                committed.
+            waits_if_held: if false, return at once instead of waiting while the `StartBarrier` blocks the branch.
 
         Raises:
-            Unwind: the run leaves memory. BranchStopped: another branch failed.
+            Unwind: the attempt is over.
+            BranchStopped: the branch's group was stopped.
         """
         cancellation, write_buffer, is_confirmed = self.cancellation, self.write_buffer, False
+        # Anything may change during a wait, so all conditions are checked again after each one.
         while True:
             if self.claim.is_over:
                 raise Unwind
@@ -323,13 +380,16 @@ class Attempt:
                 elif is_confirmed or not self.worker.liveness.is_late:
                     return
                 else:
-                    write_buffer.send(
-                        c.Activate(self.claim.epoch, self.claim.seen)
-                    )  # rejected if another worker has the run
+                    # This worker's heartbeat is late, so another worker may have taken the run. Confirm the claim with
+                    # a write, which is rejected in that case. The next iteration waits for its commit.
+                    write_buffer.send(c.Activate(self.claim.epoch, self.claim.seen))
                     is_confirmed = True
 
     def may_begin(self, branch: Branch) -> bool:
-        """Return whether `pass_boundary` with `durable` would return immediately."""
+        """Return whether an effect may begin without calling `pass_boundary`. This is the fast path for steps.
+
+        Like that method, it marks the run as executing unless the branch is blocked.
+        """
         if self.barrier.is_blocked(branch):
             return False
         self.eviction.activate()
@@ -340,10 +400,11 @@ class Attempt:
         )
 
     def begin_step(self, branch: Branch, step: RunningStep) -> None:
-        """Let the other branches continue while one executes a step."""
+        """Register a step as executing, and let the other branches continue meanwhile."""
         scheduler = self.scheduler
         self.worker.running.begin(step)
         scheduler.set_step(branch, step.ref)
+        # This was the last runnable branch. To keep steps fast, pump only if there may be something to deliver.
         if scheduler.runnable == 0 and (
             scheduler.deliveries or self.barrier.waiting or self._outcome_queue or self.sagas
         ):
@@ -355,14 +416,17 @@ class Attempt:
         step.end(has_failed=has_failed)
 
     async def await_turn(self, branch: Branch, outcome: c.Entry) -> None:
-        """Before the outcome of a step is recorded, let earlier ones of its `ctx.first` enter the journal."""
+        """In a `ctx.first`, wait until all outcomes that preceded a step's `outcome` are in the journal."""
         if self._outcome_queue is not None and (race := branch.race) is not None:
             await self._outcome_queue.await_turn(branch, race, outcome)
 
     # ----------------------------------------------------------------- delivery
 
     def on_change(self, changes: Mapping[int, Change]) -> None:
-        """Apply a committed change of this run, made by any process. `changes` may include other runs."""
+        """Apply a committed change of this run, which any process may have made.
+
+        `changes` has all changes of the commit by run key, and may include other runs.
+        """
         claim, (state, events) = self.claim, changes[self.claim.key]
         if not claim.update(state):
             self.eviction.fence()
@@ -383,9 +447,12 @@ class Attempt:
             self.pump()
 
     def pump(self) -> None:
-        """Deliver what is next, if all branches are suspended."""
+        """Deliver the next replayed or new outcome if all branches are suspended, or let an idle attempt rest.
+
+        This is called whenever the attempt may be able to advance. Extra calls do no harm.
+        """
         claim, scheduler, barrier = self.claim, self.scheduler, self.barrier
-        # The first two conditions are `PendingWork.is_code_running`, inlined because every step gets here.
+        # The first two conditions are `PendingWork.is_code_running`, inlined for speed because every step gets here.
         if scheduler.runnable or "spreading" in barrier.holds or claim.is_over or claim.phase is Phase.WARM:
             return
         if not self.cursor.is_caught_up:
@@ -393,7 +460,8 @@ class Attempt:
         elif self.sagas is not None and self.sagas.advance():
             return
         elif scheduler.busy and not (scheduler.deliveries or barrier.waiting or self._outcome_queue or barrier.holds):
-            return  # it only waits for a step or a commit
+            return  # The attempt only waits for a step or a commit.
+        # After a misuse, nothing more is delivered. The attempt fails once its work in flight has ended.
         elif self.diagnostics.error is not None and not self._owes_undos:
             self._on_idle()
         else:
@@ -401,12 +469,23 @@ class Attempt:
 
     @property
     def _owes_undos(self) -> bool:
-        """Whether a misuse must not end the attempt yet. The code gets it at its next operation, and rolls back."""
+        """Whether an open saga keeps a misuse from ending the attempt.
+
+        The code receives the error at its next operation instead, and rolls the saga back.
+        """
         return self.sagas is not None and self.sagas.has_open_block
 
     def _deliver_new(self) -> None:
+        """Advance an attempt whose replay has caught up, by the first of these actions that applies.
+
+        1. Deliver an outcome that is already recorded.
+        2. Admit the branches that wait at the barrier.
+        3. Record the next timer, answer or end of a child run.
+        4. Handle a pending cancel.
+        5. Treat the attempt as idle.
+        """
         scheduler, barrier = self.scheduler, self.barrier
-        # A recorded outcome precedes the cancel even in a paused run, since a replay delivers in that order.
+        # A paused run normally receives nothing. But recorded outcomes must precede a cancel, as they will in a replay.
         if scheduler.deliveries and (not barrier.is_paused or barrier.is_cancel_pending):
             wait, value = scheduler.deliveries.popleft()
             if wait.done():
@@ -417,7 +496,7 @@ class Attempt:
         elif barrier.waiting and barrier.is_open:
             self.matcher.forget_new_calls()
             barrier.admit()
-            self.pump()  # in case no branch was waiting any more
+            self.pump()  # All of those waits may have ended already, and then no branch would pump.
         elif self._outcome_queue is not None and self._outcome_queue.deliver_next():
             self.pump()
         elif barrier.is_cancel_pending:
@@ -432,6 +511,7 @@ class Attempt:
             self.host_ends.add(hosted, position)
 
     def _replay_next(self) -> None:
+        """Deliver the next recorded outcome or cancel if the code is ready for it. Stop the run if it never will be."""
         if self.host_ends is not None and (self.host_ends.is_any_late or self.host_ends.let_catch_up()):
             return
         cursor, scheduler = self.cursor, self.scheduler
@@ -442,11 +522,12 @@ class Attempt:
             cursor.advance()
             scheduler.resolve(scheduler.waits[position], self.history.recorded[position].completed)
         elif self.sagas is None or not self.sagas.replay_halt():
-            with suppress(Unwind):  # the store has failed
+            with suppress(Unwind):  # A read of the store may fail, which ends the attempt.
                 if is_stuck(cursor, scheduler, self.pending_work):
                     self._on_stuck()
 
     def _on_stuck(self) -> None:
+        """Report a mismatch for the expected record, which the suspended code will never claim."""
         missing = self.cursor.expected
         assert missing is not None
         self._stop_or_abandon(self._unclaimed(missing, "it is waiting for something else"), missing.position)
@@ -457,15 +538,16 @@ class Attempt:
         if shield is not None:
             self._handle_held_back_cancel(shield)
         elif cancellation.let_hosted_code_catch_up():
-            return  # the barrier pumps again when those tasks have had their turns
+            return  # The barrier pumps again after the hosted tasks have run.
         elif cancellation.hold_back_for_cleanup():
-            self.stop_steps(cancellation.exposed_steps())  # their code gets the cancel after the cleanup
+            # Steps outside the cleanup stop now, although their code receives the cancel only after the cleanup.
+            self.stop_steps(cancellation.exposed_steps())
             self.pump()
         else:
             self._deliver_cancel(live=True)
 
     def _handle_held_back_cancel(self, shield: CancelShield) -> None:
-        """Deliver the cancel once the cleanup has ended, or can get no further in its time."""
+        """Deliver a cancel that was held back, once the cleanup has ended or cannot make progress in its time."""
         if not shield.is_needed():
             self._deliver_cancel(live=True)
         elif not self.pending_work.has_work_in_flight:
@@ -481,15 +563,21 @@ class Attempt:
             self.scheduler.cancel_branch(branch)
 
     def _deliver_cancel(self, *, live: bool) -> None:
+        """Raise the run's cancel in the code. A `live` cancel is new, and any other is replayed from the journal."""
         if live:
             self.worker.running.record_now(self.worker.running.of(self.claim.key) if self.scheduler.busy else ())
             self.history.note_outcome(CANCEL)
         if self.cancellation.deliver(live=live):
             if not live:
                 self.cursor.advance()
-            self.diagnostics.unawaited.clear()  # the cancel may keep the code from ever awaiting them
+            # The cancel may keep the code from awaiting the operations that it has called, which is no misuse.
+            self.diagnostics.unawaited.clear()
 
     def _on_idle(self) -> None:
+        """Handle an attempt that has nothing to deliver: fail it after a misuse, or else let it linger or park.
+
+        Nothing happens while work is in flight, or a cancel or a timeout is under way.
+        """
         is_cancelling = self.barrier.is_cancel_pending or "cancel" in self.eviction.verdicts
         is_timing_out = is_overdue(self.claim.state) and not self.barrier.is_halted
         if self.pending_work.has_work_in_flight or is_cancelling or is_timing_out:
@@ -502,26 +590,41 @@ class Attempt:
     # --------------------------------------------------------------- mismatches
 
     def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
-        """Return the code versions that other workers have for this run, except those that mismatched."""
+        """Return the code versions that other workers have for this run, except those that have mismatched.
+
+        With `for_input`, return the versions of the workflow's input instead.
+        """
         return self.journal.read(untried_codes, self.claim, self.history, for_input)
 
     def stop_for_mismatch(self, difference: Difference) -> None:
-        """Stop the attempt because its code and its journal disagree, unless that code no longer matters."""
+        """Stop the attempt because its code and its journal disagree.
+
+        If the difference is inside a saga whose recorded rollback can finish without the code, that rollback is
+        finished instead.
+        """
         branch = self.scheduler.branch_here()
-        is_calling = branch is not None and branch.wait is None  # and has not merely suspended last
+        # `pump` may run in the task of the branch that suspended last. Such a branch has a wait, and is not the one
+        # whose call differs.
+        is_calling = branch is not None and branch.wait is None
         if branch is not None and is_calling and not (branch.rolls_back or difference.may_replace):
             self._stop_or_abandon(difference, branch.position)
         else:
             self._stop_for(difference)
 
     def _stop_or_abandon(self, difference: Difference, position: str) -> None:
+        """Finish the recorded rollback around a position without its code if possible, and otherwise stop the run."""
         if self.sagas is None or not self.sagas.can_abandon(position):
             self._stop_for(difference)
         elif not self.sagas.abandon_around(position):
-            self._stop_for(difference._replace(may_replace=True))  # nobody is asked, even if that worker is gone by now
+            # Another worker has the code that began the rollback. `may_replace` releases the run without asking a
+            # person, even if that worker is gone by now.
+            self._stop_for(difference._replace(may_replace=True))
 
     def _stop_for(self, difference: Difference) -> None:
+        """Hold the attempt, and stop its run for a mismatch."""
         self.barrier.hold("mismatch")
+        # A patch without a record may explain the difference, or a person could accept the edit. In both cases, the
+        # worker first examines the run with replay checks.
         if self.cursor.declined or (difference.edit and difference.accept):
             self.eviction.leave(None)
             self.worker.diagnose(self, difference)
@@ -529,12 +632,16 @@ class Attempt:
             stop_for(self.write_buffer, self.eviction, self.history, difference)
 
     def may_have_late_patch(self) -> bool:
-        """Return whether a patch was false for want of a record, and no rehearsal has confirmed that."""
+        """Return whether `ctx.patched` returned False only for lack of a record, and no replay check confirmed that.
+
+        Such a patch may have been added after the run had already executed the new code, which would explain a
+        mismatch.
+        """
         declined = self.cursor.declined.items()
         return not all(self.history.markers.has(position, OldCode(name)) for name, position in declined)
 
     def passes_over(self, difference: Difference) -> bool:
-        """Return whether a person has accepted the same edit of this code at every position."""
+        """Return whether a difference can be ignored, because a person has accepted that edit for all positions."""
         if difference.edit is None:
             return False
         accepted = accepted_edits(self.history.accepts, self.claim.workflow._source_version)
@@ -542,36 +649,51 @@ class Attempt:
 
     @property
     def crashes(self) -> list[Crash]:
-        """The crashes of other code than this. A task has one step, whose key is never in doubt."""
+        """The crashes in which a worker with different code may have begun a step without leaving a record.
+
+        A new step at the same position would get that step's idempotency key. A task has no such crashes, because it
+        has only one step.
+        """
         crashes = () if self.claim.workflow._is_task else self.history.crashes
-        return [one for one in crashes if not any(map(self.caller.is_source_version, one.source_versions))]
+        return [crash for crash in crashes if not any(map(self.caller.is_source_version, crash.source_versions))]
 
     def crashes_at(self, position: str) -> list[Crash]:
-        """Return the crashes in which other code may have begun a step at a position, and left no record."""
-        return found if (found := self.crashes) and not self.history.has_passed(position) else []
+        """Return the `crashes` that may affect a position, which are none if the journal continues beyond it."""
+        return crashes if (crashes := self.crashes) and not self.history.has_passed(position) else []
 
     def stop_if_crashed(self, position: str, asked: str) -> bool:
-        """Stop the run if no patch guards a position against such a crash, and return whether it has."""
+        """Stop the run if different code may have begun a step at a position, and return whether it was stopped.
+
+        A crash does not count if a patch has kept the code at that position as it was. If an upgrade of packages may be
+        the only change, the run continues with a warning. `asked` describes what the code does at the position.
+        """
         if self.sagas is not None and self.sagas.is_being_undone(position):
-            return False  # no step of a block that rolls back begins any more, so none can get the key of another
+            return False  # No further step begins in a block that is rolling back, so none can get the key of another.
         unguarded = [crash for crash in self.crashes_at(position) if not crash.is_patched(position)]
-        is_in_doubt = not all(crash.is_excused(self.claim.workflow) for crash in unguarded)
-        if is_in_doubt:
+        must_stop = not all(crash.is_excused(self.claim.workflow) for crash in unguarded)
+        if must_stop:
             self.stop_for_mismatch(after_crash(position, asked, self.caller))
         elif unguarded:
             self.claim.warn_once(EXCUSED)
-        return is_in_doubt
+        return must_stop
 
     def stop_before_failure(self) -> bool:
-        """Likewise before the run fails: its retry may take another path, and give that step another key."""
+        """Apply `stop_if_crashed` to the next position before the run fails, and return whether it was stopped.
+
+        A retry of the failed run might take another path, and give the interrupted step a different idempotency key.
+        """
         root = self.scheduler.root
         return root is not None and self.stop_if_crashed(str(root.count + 1), "an exception")
 
     def stop_if_unclaimed(self, how: str) -> bool:
-        """Stop the run if a record is unclaimed, and return whether one is. `how` says what the code did instead."""
+        """Stop the run if the code has not made every recorded call, and return whether it was stopped.
+
+        `how` says what the code did instead, as in "it returned".
+        """
         if (missing := self.cursor.expected) is not None:
             self.stop_for_mismatch(self._unclaimed(missing, how))
         return missing is not None
 
     def _unclaimed(self, missing: Recorded, how: str) -> Difference:
+        """Describe an unclaimed record as a difference, including the edit of a hosted call that may explain it."""
         return not_claimed(missing, how)._replace(edit=self.matcher.hosted_edit_of(missing))

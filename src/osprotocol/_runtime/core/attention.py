@@ -1,4 +1,9 @@
-"""Gives up a run that cannot continue here: to a worker with other code, or to a person."""
+"""Stops a run that cannot continue on this worker, and passes it to a worker with other code or to a person.
+
+A *mismatch* is a difference between a run's code and its journal, usually after a deploy. Each mismatch is recorded
+with the *code version* (`Workflow.code`) that caused it, so every version is tried only once. When no live worker has
+an untried version, the run gets an *attention request*, which asks an operator what to do.
+"""
 
 from __future__ import annotations
 
@@ -20,60 +25,81 @@ from osprotocol._values.json import encode
 
 
 def untried_codes(claim: Claim, history: History, for_input: bool) -> set[str]:
-    """Read the code versions with which other workers would execute a run, and which have not mismatched."""
+    """Return the code versions that other live workers have for a run, except those that have already mismatched.
+
+    With `for_input`, return the versions of the workflow's input instead, without this worker's own.
+    """
     worker, reader, tried = claim.owner, claim.owner.store.loop_reader, history.mismatched_codes
-    living = reader.rows("living_workers")
-    found = definitions_elsewhere(living, worker.key, claim.state, reader.load, worker.clock.now())
+    live_workers = reader.rows("living_workers")
+    definitions = definitions_elsewhere(live_workers, worker.key, claim.state, reader.load, worker.clock.now())
     if for_input:
-        return {one.input_code for one in found} - tried - {claim.workflow._input_code}
-    return {one.code for one in found} - tried
+        return {definition.input_code for definition in definitions} - tried - {claim.workflow._input_code}
+    return {definition.code for definition in definitions} - tried
 
 
 def stop_for(write_buffer: WriteBuffer, eviction: Eviction, history: History, difference: Difference) -> None:
     """Stop a run whose code and journal disagree, before it has any further effect.
 
-    If another worker has other code that has not failed on the run, release the run to it. Otherwise, ask a person.
+    One transaction records the mismatch, and decides what happens to the run:
+
+    - A cancelled run that can have no cleanup ends as cancelled.
+    - If another worker has an untried code version, the run is released to the other workers.
+    - If this code may replace the record, or a person was already asked, the run is released to all workers.
+    - Otherwise, a person is asked.
     """
     claim = write_buffer.claim
     worker, key, workflow, for_input = claim.owner, claim.key, claim.workflow, difference.key == INPUT
-    codes = {"code": workflow.code, "inputCode": workflow._input_code} if for_input else {"code": workflow.code}
-    tried = {*history.mismatched_codes, *codes.values()}
-    note = encode({**codes, "key": difference.key, "recorded": difference.recorded, "asked": difference.asked})
-    authors, has_cleanup = {one.code for one in history.recorded.values()}, _may_have_cleanup(claim, history)
+    own_codes = {"code": workflow.code, "inputCode": workflow._input_code} if for_input else {"code": workflow.code}
+    tried = {*history.mismatched_codes, *own_codes.values()}
+    note = encode({**own_codes, "key": difference.key, "recorded": difference.recorded, "asked": difference.asked})
+    recorded_codes, has_cleanup = (
+        {record.code for record in history.recorded.values()},
+        _may_have_cleanup(claim, history),
+    )
 
     def record_mismatch(transaction: Transaction) -> Any:
         if transaction.state(key).cancel == "asked" and "cancel" in eviction.verdicts:
-            return None  # the verdict needs this claim, and releases it
+            # The verdict of `before_cancel` needs this claim. `Cancellation.judged` releases the run afterward.
+            return None
         state = transaction.apply(key, c.Note(MISMATCHED, note)).state
         workers = transaction.rows("living_workers")
 
-        def elsewhere() -> set[str]:
-            found = definitions_elsewhere(workers, worker.key, state, transaction.state_if_any, transaction.now)
-            return {one.code for one in found if (one.input_code if for_input else one.code) not in tried}
+        def untried_elsewhere() -> set[str]:
+            definitions = definitions_elsewhere(workers, worker.key, state, transaction.state_if_any, transaction.now)
+            return {
+                definition.code
+                for definition in definitions
+                if (definition.input_code if for_input else definition.code) not in tried
+            }
 
         if state.cancel == "cancelling" and not has_cleanup:
             return transaction.apply(key, c.EndCancelled(claim.epoch))
-        if state.cancel == "cancelling" and not (elsewhere() and elsewhere() <= authors):
-            # An older worker whose code does not match either would end the run without its cleanup.
+        if state.cancel == "cancelling" and not (untried_elsewhere() and untried_elsewhere() <= recorded_codes):
+            # An older worker whose code does not match either would end the run without its cleanup. So keep older
+            # workers away, unless all remaining candidates have code that wrote this journal.
             state = transaction.apply(key, c.RequireFormat(claim.epoch, SAFE_RECOVERY)).state
-        others = elsewhere()
-        if not others and not difference.may_replace and not attention_for(state, "mismatch"):
+        other_codes = untried_elsewhere()
+        if not other_codes and not difference.may_replace and not attention_for(state, "mismatch"):
             payload = encode({**difference.payload, tried_field(state.format): sorted(tried)})
             return open_attention_request(claim, difference.prompt, payload, transaction)
-        return claim.hand_over(transaction, to_others=bool(others))
+        return claim.hand_over(transaction, to_others=bool(other_codes))
 
     write_buffer.transact(record_mismatch)
     eviction.leave(None)
 
 
 def _may_have_cleanup(claim: Claim, history: History) -> bool:
-    """Return False for a task, and for a run whose input no code could read so far."""
+    """Return whether a cancelled run may have a cleanup to execute.
+
+    A task has none. Nor has a run whose code never began, because no version could read its input.
+    """
+    # Some claim before this one did not end in a mismatch, so its code has executed.
     has_executed = history.counts["run.claimed"] > history.counts[MISMATCHED] + 1 or claim.state.chapter > 1
     return not claim.workflow._is_task and (has_executed or bool(history.recorded))
 
 
 def open_attention_request(claim: Claim, prompt: str, payload: str, transaction: Transaction) -> Any:
-    """Release the run, and ask a person."""
+    """Open an attention request with a prompt and a JSON payload, and release the run in the same command."""
     key, digest = transaction.next_request_key(), digest_of(payload.encode())
     command = c.OpenRequest(claim.epoch, key, "attention", None, prompt, payload, digest, release=True)
     return transaction.apply(claim.key, command)

@@ -1,7 +1,8 @@
-"""The awaitables that `ctx.step(...)` and other context operations return. An operation starts when it is awaited.
+"""The awaitables that `ctx.step(...)` and the other context operations return.
 
-Code that forgets the `await` would continue as if a request had been answered. So an operation knows its name and its
-line, and the attempt fails with them if it never starts.
+An operation starts only when it is awaited. Code that forgets the `await` would continue as if a step had run or a
+request had been approved, and for a plain coroutine Python would only warn. So a `ContextOperation` remembers its name
+and line, and the attempt fails with `NotAwaitedError` if the operation never starts or is used in place of its result.
 """
 
 from __future__ import annotations
@@ -20,13 +21,13 @@ from osprotocol._runtime.core.groups import cancellable
 
 
 class ContextOperation(Coroutine[Any, Any, Any]):
-    """A context operation that was called. Await it once, at once or later, or pass it to `ctx.gather`.
+    """A context operation that the code has called. Await it once, now or later, or pass it to `ctx.gather`.
 
     Args:
-        attempt: whose code called it.
-        name: of the call, as the code writes it.
-        body: performs it, in the branch that awaits it.
-        arguments: passed to the body after the attempt and the branch.
+        attempt: the attempt whose code has called the operation.
+        name: the name of the call as the code writes it, such as ``ctx.step``.
+        body: the coroutine function that performs the operation, in the branch that awaits it.
+        arguments: passed to `body` after the attempt and the branch.
     """
 
     __slots__ = ("_arguments", "_attempt", "_body", "_call", "_running")
@@ -35,9 +36,11 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         self, attempt: Attempt, name: str, body: Callable[..., Coroutine[Any, Any, Any]], *arguments: Any
     ) -> None:
         self._attempt = attempt
+        # `_body` becomes None once the operation has started or was discarded.
         self._body: Callable[..., Coroutine[Any, Any, Any]] | None = body
         self._arguments = arguments
         self._running: Any = None
+        # Frame 1 is the method of the context, and frame 2 is the code that has called it.
         frame = sys._getframe(2)
         self._call = attempt.diagnostics.unawaited[hash(self)] = name, frame.f_code, frame.f_lasti
 
@@ -48,6 +51,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         attempt = self._attempt
         attempt.diagnostics.unawaited.pop(hash(self), None)
         hosted = hosted_code.get()
+        # A task inside `ctx.host` is not a branch, so the hosted code performs the operation in a new branch.
         if hosted is not None and hosted.claim is attempt.claim and attempt.scheduler.branch_here() is None:
             return hosted.perform(self._call, body, self._arguments).__await__()
         if attempt.diagnostics.ignores_unwind:
@@ -57,8 +61,10 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         except BaseException:
             discard(self._arguments)
             raise
+        # The user's code in a group receives one cancel if the group is stopped.
         if branch.code is not None and not branch.cancelled_at:
-            name, _, _ = self._call  # not the property: the steps of every gather and map get here
+            # Avoid the `call_name` property for speed, because the steps of every gather and map get here.
+            name, _, _ = self._call
             return cancellable(attempt, branch, name, body(attempt, branch, *self._arguments)).__await__()
         return body(attempt, branch, *self._arguments).__await__()
 
@@ -70,10 +76,10 @@ class ContextOperation(Coroutine[Any, Any, Any]):
 
     @property
     def call_arguments(self) -> tuple[Any, ...]:
-        """The arguments that its body gets after the attempt and the branch."""
+        """The arguments that the operation's body receives after the attempt and the branch."""
         return self._arguments
 
-    # A task that the context did not create drives the operation through these methods.
+    # These methods complete the coroutine protocol. asyncio calls them if the operation itself is wrapped in a task.
 
     def send(self, value: Any) -> Any:
         if self._running is None:
@@ -102,7 +108,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
             self._attempt.diagnostics.on_never_awaited(hash(self))
             discard(self._arguments)
 
-    # These fail code that mistakes the operation for its result.
+    # These methods raise an error in code that mistakes the operation for its result, as in `if ctx.step(...):`.
 
     def __repr__(self) -> str:
         return f"<{self.call_name} at {location_of(self._call)}>"
@@ -115,14 +121,16 @@ class ContextOperation(Coroutine[Any, Any, Any]):
     def __eq__(self, other: object) -> bool:
         return self is other or (not isinstance(other, ContextOperation) and self._not_awaited())
 
-    __hash__ = object.__hash__  # as unique as `id`, which would call every audit hook of the process
+    # This hash is the key in `Diagnostics.unawaited`. It is as unique as `id`, which would call every audit hook of the
+    # process.
+    __hash__ = object.__hash__
 
     def __getattr__(self, name: str) -> Any:
         raise AttributeError(f"{self!r} has no {name!r}; await it to get its result")
 
 
 def discard(operations: Iterable[object]) -> None:
-    """Silently close unstarted operations, and the user's unstarted coroutines, of which Python would warn."""
+    """Close the unstarted operations and coroutines among some values, so that none is reported as never awaited."""
     for operation in operations:
         if isinstance(operation, ContextOperation):
             operation.discard()

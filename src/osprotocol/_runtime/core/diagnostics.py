@@ -1,4 +1,10 @@
-"""`Diagnostics`: notices code that forgets an `await` or a rejection, awaits something foreign, or swallows signals."""
+"""Detects workflow code that misuses its context, and remembers the first misuse.
+
+The code may forget an `await`, ignore a rejected approval, swallow the `Unwind` signal, or make a *foreign await*,
+which awaits something other than a context operation and so cannot be replayed. Raising an error is not enough, because
+the code could catch it. So an error that is recorded here also blocks all further operations, and fails the attempt
+whatever the code returns.
+"""
 
 from __future__ import annotations
 
@@ -21,14 +27,15 @@ Nested cleanup blocks each receive the signal once without swallowing it, so the
 
 
 class UnreadRejection(NamedTuple):
-    """An approval that was not granted, and that the code has dropped or taken for true.
+    """An approval that was not granted, and that the code has dropped or treated as true.
 
     Attributes:
-        position, description: of the approval.
-        ignored_at: the position of the branch when it did that.
-        warning: says so, with the line and the fix.
-        stops: an operator decides before the next effect. Otherwise, the code may well be right.
-        is_in_cleanup: it happened after the run's cancel.
+        position: the position of the approval.
+        description: describes the approval for people.
+        ignored_at: the position of the branch when it ignored the rejection.
+        warning: the message that reports the problem, with the line and the fix.
+        stops: an operator has to decide before the next effect. If false, the code may well be right.
+        is_in_cleanup: the rejection was ignored after the run's cancel.
     """
 
     position: str
@@ -40,13 +47,15 @@ class UnreadRejection(NamedTuple):
 
 
 class Diagnostics:
-    """What the code of an attempt has done wrong.
+    """The mistakes that an attempt's code has made.
 
     Attributes:
-        error: with which the attempt fails, whatever its code does from now on.
-        unawaited: operations that the code has called and not awaited yet. Each adds and removes itself.
-        unread_rejections: by position, those that no effect has followed yet.
-        ignores_unwind: the code swallows every `Unwind`.
+        error: the first misuse, with which the attempt fails whatever its code does afterward; None if there is none.
+        unawaited: the call site of each operation that the code has called and not awaited yet, by the operation's
+            hash. Each `ContextOperation` adds and removes itself.
+        unread_rejections: by position, the ignored rejections that no effect has followed yet.
+        ignores_unwind: the code has swallowed `Unwind` too often, and is abandoned at its next operation.
+        warned_locations: the locations of the foreign awaits that were already reported.
     """
 
     warned_locations: frozenset[str] = frozenset()
@@ -59,13 +68,19 @@ class Diagnostics:
         self.ignores_unwind, self._swallowed = False, 0
 
     def record(self, error: E) -> E:
-        """Record an error, such as a misuse, and return it. Nothing new starts, and the attempt fails in any case."""
+        """Remember an error unless there is an earlier one, and return it so that the caller can raise it.
+
+        From then on nothing new starts, and the attempt fails even if the code catches the error.
+        """
         if self.error is None:
             self.error = error
         return error
 
     def verdict(self, error: BaseException | None) -> BaseException | None:
-        """Return the error that ends the attempt. A misuse takes precedence over what the code raised."""
+        """Return the error with which the attempt ends, given what its code raised; None if the attempt succeeded.
+
+        A misuse takes precedence over `error`. Returning with an operation that was never awaited is a misuse too.
+        """
         if error is None and self.error is None and self.unawaited:
             _, last_call = self.unawaited.popitem()
             self.error = not_awaited(last_call)
@@ -76,12 +91,15 @@ class Diagnostics:
         self.unread_rejections[rejection.position] = rejection
 
     def forget_rejection(self, position: str) -> None:
-        """Note that the code has read the rejection at a position after all, or has got past its next effect."""
+        """Forget the rejection at a position, because the code has read it after all or has passed its next effect."""
         self.unread_rejections.pop(position, None)
 
-    def on_never_awaited(self, operation: int) -> None:
-        """Record a misuse for an operation that was garbage-collected without having started."""
-        call = self.unawaited.pop(operation, None)
+    def on_never_awaited(self, operation_hash: int) -> None:
+        """Record a misuse for an operation that was garbage-collected without having started.
+
+        Code that is being unwound or was stopped is excused, because it had no chance to await the operation.
+        """
+        call = self.unawaited.pop(operation_hash, None)
         branch = self._scheduler.branch_here()
         is_excused = self._claim.is_over or (branch and (branch.is_stopped or branch.is_cleaning_up))
         if call is not None and not is_excused:
@@ -96,7 +114,10 @@ class Diagnostics:
         raise Unwind
 
     def on_foreign_await(self, coroutine: Any, awaited: Any) -> Exception | None:
-        """Warn of a foreign await, once for each location. For a strict workflow, return the error instead."""
+        """Warn of a foreign await, once for each location, and return None.
+
+        For a strict workflow, return the error to raise in the code instead.
+        """
         if self._claim.is_over:
             return None
         location = await_location(coroutine)

@@ -1,7 +1,9 @@
-"""Steps the coroutines of a run, to detect when its code is suspended and what it awaits.
+"""Drives the coroutine of each branch, to detect when its code is suspended and what it awaits.
 
-Each branch of a run is an asyncio task whose coroutine is stepped here. A branch that awaits a context operation yields
-a `Wait`. Anything else is a foreign await, unless a step runs in that branch.
+The `Scheduler` has to know when all branches are suspended, and asyncio does not report that. So `drive` sits between a
+branch's task and its coroutine, and inspects everything that the coroutine yields. A branch that awaits a context
+operation yields a `Wait`. Anything else is a *foreign await*, which a replay cannot reproduce, unless the branch is
+executing an async step.
 """
 
 from __future__ import annotations
@@ -23,21 +25,24 @@ from osprotocol._runtime.core.phases import PARKED
 from osprotocol._runtime.signals import Unwind
 
 abandoned: set[Any] = set()
-"""The coroutines that must never be closed."""
+"""The coroutines that swallow every `Unwind`. They must never be closed, because that would resume their code."""
 
 
 class Abandoned:
-    """Suspends code that swallows every signal, and never resumes it."""
+    """An awaitable that makes `drive` abandon the awaiting code, which is then never resumed."""
 
     def __await__(self) -> Generator[Any, Any, Any]:
         yield self
 
 
 class Stall:
-    """Which branch holds the event loop, and since when; read by the watchdog thread.
+    """Which branch is occupying the event loop, and since when. The worker's watchdog thread reads this.
 
     Attributes:
-        blocked_s: how long the async step of a branch has held the loop. Its timeout adds and removes the entry.
+        branch: the branch whose code is running; None between branches.
+        since: when that branch was resumed, in seconds of the monotonic clock.
+        blocked_s: for each branch with an async step that has a timeout, how long the step has occupied the loop. The
+            timeout adds and removes the entry.
     """
 
     def __init__(self) -> None:
@@ -50,7 +55,11 @@ class Stall:
 def drive(
     code: Any, branch: Branch, stall: Stall, eviction: Eviction, cancellation: Cancellation, diagnostics: Diagnostics
 ) -> Generator[Any, Any, Any]:
-    """Run a coroutine to its end, and report each suspension."""
+    """Run a branch's coroutine to its end as `await` would, and report each suspension to the scheduler.
+
+    Returns:
+        The coroutine's result.
+    """
     scheduler, claim = eviction.scheduler, eviction.scheduler.claim
     error: BaseException | None = None
     while True:
@@ -60,7 +69,8 @@ def drive(
         except StopIteration as stop:
             return stop.value
         finally:
-            stall.branch = error = None  # its traceback has this frame
+            # Drop the error, because its traceback refers to this frame and would form a cycle.
+            stall.branch = error = None
         if isinstance(awaited, Abandoned):
             _abandon(claim, code)
             raise Unwind
@@ -80,9 +90,11 @@ def drive(
             error = None
         except BaseException as thrown:  # noqa: BLE001 - passed to the user's coroutine, as await does
             error = thrown
-        is_cancelled = isinstance(awaited, Wait) and awaited.cancelled()  # by `asyncio.timeout` or its like
+        # The scheduler never cancels a `Wait`. Something like `asyncio.timeout` does, and that counts as a foreign
+        # await.
+        is_cancelled = isinstance(awaited, Wait) and awaited.cancelled()
         if is_cancelled and claim.phase in PARKED:
-            eviction.leave(None)  # a parked attempt is only a warm copy, whose code must not continue
+            eviction.leave(None)  # The run is parked, so the code of its warm copy must not continue.
             error = Unwind()
         elif is_cancelled:
             error = diagnostics.on_foreign_await(code, awaited) or error
@@ -91,9 +103,10 @@ def drive(
 
 
 def _abandon(claim: Claim, coroutine: Any) -> None:
-    """Leave code that cannot be unloaded in memory, never to be resumed. Its run continues without it."""
+    """Keep a coroutine that cannot be unwound in memory forever, and log a warning. Its run continues without it."""
     abandoned.add(coroutine)
-    # Leak it, even at interpreter exit: freeing would close it, and so run the code that catches everything.
+    # Leak the coroutine, even at interpreter exit. Freeing it would close it, and so run the code that catches
+    # everything.
     ctypes.pythonapi.Py_IncRef(ctypes.py_object(coroutine))
     logging.getLogger("osprotocol").warning(
         "run %s: workflow %s cannot be parked, because it catches BaseException at %s; "
