@@ -53,8 +53,8 @@ def advice_to_bind(callee: Any) -> str | None:
         return None
     # Assume that the item is meant for the last parameter that lacks an argument, or else for the last of all.
     item_index = parameters._names.index(missing[-1] if missing else unbound_names[-1])
-    partial_arguments = ", ".join([getattr(workflow, "__name__", workflow.name), *parameters._names[:item_index]])
-    return f"each item is one argument, so bind those before it by position, as in ctx.map(partial({partial_arguments}), items)"
+    arguments = ", ".join([getattr(workflow, "__name__", workflow.name), *parameters._names[:item_index]])
+    return f"each item is one argument, so bind those before it by position, as in ctx.map(partial({arguments}), items)"
 
 
 async def reject_callee(attempt: Attempt, branch: Branch, operation: str, callee: Any) -> NoReturn:

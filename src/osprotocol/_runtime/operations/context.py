@@ -89,7 +89,7 @@ class EmbeddedContext(Context):
 
     @property
     def _starters(self) -> tuple[str, ...]:
-        """The people who count as having started the run."""
+        """The people who started, retried or forked this run or a run from which it was made, the latest first."""
         return parse_policy(self._attempt.claim.state.policy).starters
 
     @property

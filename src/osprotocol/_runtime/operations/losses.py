@@ -14,7 +14,7 @@ from osprotocol._values.serialization.roundtrip import Loss
 def report_losses(
     attempt: Attempt, what: str, losses: list[Loss], *, is_input: bool = False, strict: bool = False
 ) -> None:
-    """Log a warning for each loss that this attempt has not reported yet. This may be called from any thread.
+    """Log a warning for each loss that the run's log does not have yet. This may be called from any thread.
 
     Args:
         attempt: the attempt that stores the value.

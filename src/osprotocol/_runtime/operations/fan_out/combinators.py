@@ -77,7 +77,7 @@ class FanOut(BranchGroup):
         """Run all branches, and return `outcomes`. If a failure has stopped the group, raise that failure.
 
         Args:
-            make_operation: returns the operation for an index. It is called in the new branch.
+            make: returns the operation for an index. It is called in the new branch.
             max_concurrency: how many branches may run at once; None for no limit.
             progress: counts the branches that have ended.
 

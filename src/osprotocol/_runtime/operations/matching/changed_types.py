@@ -79,16 +79,16 @@ def _difference(key: str, what: str, rename: Rename, effect: str = "take its def
 
     `what` names the stored value, and `effect` completes the sentence "the new field would ...".
     """
-    lost_names, defaulted_names = ", ".join(rename.lost), ", ".join(rename.keys_by_defaulted)
+    old_names, new_names = ", ".join(rename.lost), ", ".join(rename.keys_by_defaulted)
     is_unambiguous = len(rename.lost) == len(rename.keys_by_defaulted) == 1
     former_name = rename.lost[0] if is_unambiguous else "ITS OLD NAME"
     declarations = "; ".join(
         f"{name}: Annotated[..., Field(validation_alias=AliasChoices({', '.join(map(encode, [*keys, former_name]))}))]"
         for name, keys in rename.keys_by_defaulted.items()
     )
-    text = f"The stored {what} has {lost_names}, which {rename.owner} no longer reads, and {defaulted_names} would {effect}"
+    text = f"The stored {what} has {old_names}, which {rename.owner} no longer reads, and {new_names} would {effect}"
     remedy = f"If you renamed a field of {rename.owner}, declare it as {declarations}"
-    recorded, asked = f"a {rename.owner} with {lost_names}", f"a {rename.owner} with {defaulted_names}"
+    recorded, asked = f"a {rename.owner} with {old_names}", f"a {rename.owner} with {new_names}"
     problems = [{"path": f"{rename.path}.{name}", "message": "is not a field of its type"} for name in rename.lost]
     accept = AcceptAs(RENAME, digest(f"{recorded} {asked}".encode()))
     return Difference(key, recorded, asked, text, {"problems": problems}, accept, remedy=remedy)

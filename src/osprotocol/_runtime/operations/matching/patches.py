@@ -151,9 +151,9 @@ class Patch:
     def _stop(self, attempt: Attempt, position: str, leading_line: SourceLine, line: SourceLine) -> NoReturn:
         """Stop the run with a mismatch which says that two lines cannot agree, and raise `Unwind`."""
         call = f"ctx.patched({self._name!r})"
-        leading_location, location = leading_line.location, line.location
+        lead, later = leading_line.location, line.location
         text = (
-            f"At position {position}, {call} at {location} cannot agree with the one at {leading_location}, because the run has taken "
+            f"At position {position}, {call} at {later} cannot agree with the one at {lead}, because the run has taken "
             f"both the old and the new code. Keep the first answer in a variable, or give each change its own name"
         )
         attempt.stop_for_mismatch(Difference(position, "the old and the new code", call, text, {}))

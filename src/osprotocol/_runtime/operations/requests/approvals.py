@@ -1,4 +1,10 @@
-"""`ctx.wait_for_approval`: its payload, its edits, and whether recorded votes still meet its rules."""
+"""Implements `ctx.wait_for_approval`, which waits until people have approved or rejected something.
+
+`ask.py` replays, reuses or opens the request. This module adds what is special about an approval. It may show a
+*payload*, which approvers can change if the code passes ``edit=``; the code then receives the approved value. And after
+a deploy, a recorded decision stands only if its votes are still acceptable under the new rules, so that new code never
+acts on an approval by the wrong people.
+"""
 
 from __future__ import annotations
 
@@ -47,10 +53,19 @@ from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.request import Approval
 
 _AS_GIVEN = "given"
+"""The key in an outcome's type metadata which says that the code gets unedited fields exactly as it passed them.
+
+Outcomes without it, such as those of earlier releases, are validated as a whole.
+"""
 
 
 class _ApprovalCall(RequestCall):
-    """One call of `ctx.wait_for_approval`."""
+    """One call of `ctx.wait_for_approval`.
+
+    Attributes:
+        shown: the JSON of the payload, as approvers see it.
+        editable: the type and schema that an edited payload must fit; None if the payload cannot be edited.
+    """
 
     __slots__ = ("editable", "shown")
     _name = "approval"
@@ -59,10 +74,13 @@ class _ApprovalCall(RequestCall):
     def __init__(
         self, attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any
     ) -> None:
-        write = partial(unsorted, approval_text) if attempt.claim.state.is_from_first_release else approval_text
-        self.shown = write(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
+        # Release 0.1 did not sort sets, and its digest covers the payload's JSON.
+        serialize = partial(unsorted, approval_text) if attempt.claim.state.is_from_first_release else approval_text
+        self.shown = serialize(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
         self.editable = None if edit is None else Editable(edit, self.shown, payload)
         position = branch.next_position()
+        # The journal has a digest of this tuple. Later options are added only when they are set, so that the digests of
+        # existing records stay valid.
         rules = (
             config.timeout_ms,
             config.auto_approve_on_timeout,
@@ -76,23 +94,28 @@ class _ApprovalCall(RequestCall):
         super().__init__(attempt, position, (message, payload), rules, config)
 
     def as_in_0_1(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
+        """Return what release 0.1 digested for this call: the message, the payload's JSON and the first five rules."""
         return (self.prompt, self.shown and without_metadata(self.shown), *rules[:5])
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
-        parts = super().differing(recorded)
-        if parts is not None or recorded.completed is None:
-            return parts
+        """Compare as for any request, and also report a recorded decision that this code must not act on.
+
+        That is a decision with a vote by someone who may no longer vote, or with an edit that this code would ignore.
+        """
+        differences = super().differing(recorded)
+        if differences is not None or recorded.completed is None:
+            return differences
         decided = Approval.model_validate_json(recorded.completed.value or "null")
         # A request with the same text may be a different one, inserted earlier in the code for other approvers.
-        answers = [response.model_dump(by_alias=True) for response in decided.responses]
+        votes = [response.model_dump(by_alias=True) for response in decided.responses]
         approvers = (*self.config.approvers, *self.config.escalate_to)
-        if not all(is_from(answer, approvers) for answer in answers):
+        if not all(is_from(vote, approvers) for vote in votes):
             return {"approvers": list(approvers)}
-        if any(involves(answer, self.config.not_by) for answer in answers):
+        if any(involves(vote, self.config.not_by) for vote in votes):
             return {"not_by": list(self.config.not_by)}
         # People approved a different value from the one that this code would continue with.
-        is_lost = decided.value is not None and canonical(decided.value) != canonical(decode(self.shown))
-        return {"edit": decided.value} if self.editable is None and is_lost else None
+        was_edited = decided.value is not None and canonical(decided.value) != canonical(decode(self.shown))
+        return {"edit": decided.value} if self.editable is None and was_edited else None
 
     def command(self, key: int) -> c.OpenRequest:
         attempt, message = self.attempt, self.prompt
@@ -101,25 +124,30 @@ class _ApprovalCall(RequestCall):
         )
 
     def before_opening(self) -> None:
+        """Keep away workers that would misread an editable payload, and announce a payload with files to the writer."""
         if self.editable is not None and self.shown:
             self.attempt.write_buffer.require_format(format_of(self.shown, encode(self.editable.schema)))
         if isinstance(self.shown, WithFiles):
             self.attempt.worker.writer.expect_large()
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
-        def earlier_positions(run: int, position: str) -> list[str]:
-            if run == self.attempt.claim.key:
+        """Open the request. If it repeats one that was rejected before a retry, its timeout cannot approve it."""
+
+        # Returns the positions that an operation had before a retry started its saga again.
+        def earlier_positions(run_key: int, position: str) -> list[str]:
+            if run_key == self.attempt.claim.key:
                 return self.attempt.history.markers.earlier_positions(position)
             # An ancestor's journal is worth reading only if a timeout could override a rejection.
-            if not command.auto_approve or transaction.state(run).format < SAGAS:
+            if not command.auto_approve or transaction.state(run_key).format < SAGAS:
                 return []
-            return read_journal(transaction.journal(run)).markers.earlier_positions(position)
+            return read_journal(transaction.journal(run_key)).markers.earlier_positions(position)
 
         return decisions.open_approval(transaction, self.attempt.claim.key, command, self._is_kept, earlier_positions)
 
     def _is_kept(self, request_id: str) -> bool:
-        rejections = (one.begun for one in list(self.attempt.history.recorded.values()) if one.is_denied)
-        return any(begun and decode(begun.value)["requestId"] == request_id for begun in rejections)
+        """Return whether the history still has the denial of this request, so that a new request is no repetition."""
+        opening_events = (record.begun for record in list(self.attempt.history.recorded.values()) if record.is_denied)
+        return any(opened and decode(opened.value)["requestId"] == request_id for opened in opening_events)
 
     def outcome_of(self, request: RequestState) -> str | None:
         attempt = self.attempt
@@ -138,18 +166,25 @@ class _ApprovalCall(RequestCall):
         return approval.model_dump_json(by_alias=True, exclude_unset=True) + metadata
 
     def _warn_of_conversions(self, request: RequestState, value: Any) -> None:
-        """Warn if the type converted an edited value: through a default, a validator or an ignored field."""
+        """Warn if the code receives something other than the edited value that people have approved.
+
+        The type can cause that with a default, a validator or an ignored field. `value` is what the code receives.
+        """
         try:
-            converted, again = (decode(approval_text(value, "approved value", "shown")) for _ in range(2))
+            # Serialize twice. Parts that differ between the two, such as encrypted fields, cannot be compared.
+            converted, converted_again = (decode(approval_text(value, "approved value", "shown")) for _ in range(2))
         except (InvalidValueError, LimitExceededError):
             return  # it is no longer a valid payload, so there is nothing to compare
-        approved = with_random_parts(decode(request.answer), converted, again)
+        approved = with_random_parts(decode(request.answer), converted, converted_again)
         if changes := conversions_between(approved, converted, decode(request.schema) or {}):
             text = f"the type in edit= converted what was approved in request {request.id} into something else"
             self.attempt.claim.warn_once(f"{text}: {summary(changes, most=10)}")
 
     def value(self, outcome: str) -> Any:
-        """Return the approved value as its type. If the request was not editable then, that is the payload."""
+        """Return the approved value in a stored outcome as the type of ``edit=``; None if the call has no ``edit=``.
+
+        If the outcome has no value, because the request was not editable then, the payload counts as approved.
+        """
         data = decode(outcome)
         payload = encode(data["value"]) + metadata_of(outcome) if "value" in data else self.shown
         if self.editable is None:
@@ -159,30 +194,39 @@ class _ApprovalCall(RequestCall):
         return read(payload or "null")
 
     def is_settled_by(self, recorded: Recorded, request: RequestState) -> bool:
+        """Return whether a decision under the old rules also stands under the rules of this call.
+
+        The votes are counted again, and must lead to the same status. An edited value must fit the current schema.
+        """
         if not super().is_settled_by(recorded, request):
             return False
         config, votes = self.config, decode(request.responses)
         approvers = (*config.approvers, *config.escalate_to)
-        stored = parse_rules(request.rules)
-        rules = stored._replace(not_by=config.not_by, four_eyes=config.four_eyes)
+        stored_rules = parse_rules(request.rules)
+        rules = stored_rules._replace(not_by=config.not_by, four_eyes=config.four_eyes)
         # The stored status is valid only under the stored rules: an earlier release let an editor approve alone.
-        status = request.status if stored.four_eyes else "open"
+        status = request.status if stored_rules.four_eyes else "open"
         required = required_approvals_of(
             request._replace(required=config.required_approvals, rules=text_of(rules), status=status)
         )
         verdict = verdict_of(votes, approvers, required, config.reject_threshold, rules.excluded, request.at_sign)
         schema = None if self.editable is None else self.editable.stored_schema
-        fits = request.answer is None or (
+        edit_fits = request.answer is None or (
             schema is not None and not problems_in(decode(request.answer), schema, Strictness.SHAPE)
         )
-        return fits and request.status in ("expired", verdict)
+        return edit_fits and request.status in ("expired", verdict)
 
 
 async def ask_approval(
     attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any, *, site: CallSite
 ) -> Approval:
-    """Ask for an approval at the next position of a branch. The code has called for it at `site`."""
-    if not attempt.claim.state.is_from_first_release:  # it allowed more names; `_ask` still checks a new request
+    """Request an approval at the branch's next position, and return the decision.
+
+    `site` is where the code called `ctx.wait_for_approval`. If the approval is not granted, `unread_rejections.py`
+    inspects that code to find out whether it ignores the decision.
+    """
+    # Release 0.1 allowed more names, so its recorded requests are exempt. `ask` still checks a new request.
+    if not attempt.claim.state.is_from_first_release:
         check_config(config)
     check_prompt(message, "message of wait_for_approval")
     call = _ApprovalCall(attempt, branch, message, config, payload, edit)
@@ -193,6 +237,7 @@ async def ask_approval(
 
 
 def _approval_in(outcome: str, call: _ApprovalCall) -> Approval:
+    """Return the `Approval` in a stored outcome, with an editable payload loaded as its type."""
     if call.is_from_first_release and call.editable is None:
         from osprotocol._runtime.compat import first_release_approval
 

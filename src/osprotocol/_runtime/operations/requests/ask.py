@@ -1,4 +1,13 @@
-"""What approvals, inputs and messages share: `ask` replays an answer, reuses one, or waits for one."""
+"""The stages that approvals, inputs, messages and calls share: replay an answer, reuse one, or wait for one.
+
+Each of these operations opens a *request*, a stored question that stays open while the run is parked. A subclass of
+`RequestCall` says what is asked and what an answer means, and `ask` does the rest. The *outcome* is the JSON of the
+answer or expiry as the journal stores it.
+
+A request can outlive the code that opened it. After a deploy, a changed call replaces the old request, unless that was
+already decided and the decision still stands. After `ctx.continue_with`, a request whose answer no code has seen is
+*carried* into the next chapter, where the same call continues it.
+"""
 
 from __future__ import annotations
 
@@ -39,15 +48,18 @@ class RequestCall(OperationCall):
     """A call that opens a request. It is compared with the request that is open or was answered at its position.
 
     Attributes:
-        text: what people read: the `prompt`, then an approval's payload or a message's key. An answer is valid only
-            for this text. A plain tuple, because it is digested as the call's arguments.
-        rules: who decides, until when, in which form. A decision made under other rules stands.
-        config: who decides; None if no person does.
-        is_from_first_release: that release opened the request, as `differing` has found.
+        text: what people read: the `prompt`, then an approval's payload or a message's key. An answer is valid only for
+            this text. It is a plain tuple, because it is digested like the arguments of a call.
+        rules: the options that say who decides, until when, and in which form. The journal has only their digest. A
+            recorded answer stands even if the rules have changed since.
+        config: who may answer; None for a message or a call.
+        arguments: `text` in the form that computes and compares digests.
+        is_from_first_release: whether release 0.1 opened the request. `differing` sets this.
     """
 
     __slots__ = ("arguments", "attempt", "config", "is_from_first_release", "position", "rules", "text")
     _name: ClassVar[str]
+    """The name in the call's records: ``approval``, ``input`` or ``message``."""
 
     def __init__(
         self,
@@ -77,7 +89,10 @@ class RequestCall(OperationCall):
         return describe(self.kind, self.name, self.prompt)
 
     def stored_digest(self) -> str:
-        """Return the digest for the journal: of the text, of its parts, and of the rules."""
+        """Return the digest for the journal, which covers the text, each part of the text, and the rules.
+
+        This also keeps away the workers of earlier releases that would compute another digest.
+        """
         if self.arguments.has_legacy_digest:
             self.attempt.write_buffer.require_format(STABLE_REPLAY)
         if self.config is not None and self.config._order_by_set:
@@ -86,31 +101,50 @@ class RequestCall(OperationCall):
         return format_fingerprint(Fingerprint(self.arguments.digest, self.arguments.parts(), rules=rules))
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
-        rules = recorded.fingerprint.rules
-        if not rules:  # version 0.1 kept one digest of everything
+        """Return the parts that differ from the recorded request; None if it is the same request.
+
+        Changed rules count only while the request has no recorded outcome.
+        """
+        rules_digest = recorded.fingerprint.rules
+        if not rules_digest:  # version 0.1 kept one digest of everything
             self.is_from_first_release = (recorded.digest or "") in self._digests(recorded, self.as_in_0_1)
             return None if self.is_from_first_release else self.show()
-        parts = self.arguments.differing(recorded.fingerprint)
-        if parts is None:
-            is_same = recorded.completed is not None or rules == arguments_digest(self.rules, {})
-            return None if is_same or rules in self._digests(recorded) else {"rules": list(self.rules)}
-        return _named(parts)
+        differences = self.arguments.differing(recorded.fingerprint)
+        if differences is None:
+            is_same = recorded.completed is not None or rules_digest == arguments_digest(self.rules, {})
+            return None if is_same or rules_digest in self._digests(recorded) else {"rules": list(self.rules)}
+        return _named(differences)
 
     def can_reuse(self, offered: Recorded) -> bool:
-        rules = offered.fingerprint.rules  # empty in version 0.1, whose one digest covers the rules too
-        return (not rules or rules in self._digests(offered)) and super().can_reuse(offered)
+        """Return whether a request of an earlier attempt or chapter has both the same text and the same rules."""
+        rules_digest = offered.fingerprint.rules  # empty in version 0.1, whose one digest covers the rules too
+        return (not rules_digest or rules_digest in self._digests(offered)) and super().can_reuse(offered)
 
-    def _digests(self, recorded: Recorded, parts: Callable[[Any], tuple[Any, ...]] = tuple) -> Iterable[str]:
-        """Return the digests that a record with these rules may have."""
-        rows = partial(self.attempt.journal.read, lambda *query: self.attempt.worker.store.loop_reader.rows(*query))
-        return (arguments_digest(parts(one), {}) for one in orders_of(self.rules, self.config, recorded.begun, rows))
+    def _digests(self, recorded: Recorded, to_digested: Callable[[Any], tuple[Any, ...]] = tuple) -> Iterable[str]:
+        """Return the digests that a record with this call's rules may have.
+
+        There can be several, because releases up to 0.3.0 did not sort sets. `to_digested` maps the rules to the tuple
+        that is digested.
+        """
+        read_rows = partial(
+            self.attempt.journal.read, lambda *query: self.attempt.worker.store.loop_reader.rows(*query)
+        )
+        return (
+            arguments_digest(to_digested(rules), {})
+            for rules in orders_of(self.rules, self.config, recorded.begun, read_rows)
+        )
 
     def continues(self, carried: Recorded) -> bool:
-        """Return whether it is a request of the previous chapter."""
+        """Return whether this call asks the same as a request that was carried over from the previous chapter."""
         return carried.name == self.name and self.can_reuse(carried)
 
     def may_replace(self, tentative: Recorded) -> bool:
-        """A question may be asked anew. A wait for another message, or an input for a rejection, would drop it."""
+        """Return whether changed code may make this call in place of a record on which nothing depends yet.
+
+        A question to a person may be asked again in other words. But a wait for a message can be replaced only by a
+        wait for the same message, and a rejected approval only by an approval. Otherwise that message or rejection
+        would be lost.
+        """
         if tentative.kind != "request":
             return True
         if "message" in (tentative.name, self.name):
@@ -121,6 +155,7 @@ class RequestCall(OperationCall):
         return self.arguments.differing(recorded.fingerprint) is None
 
     def as_in_0_1(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
+        """Return the tuple that release 0.1 digested for this call, with text and rules together."""
         return (*self.text, *rules)
 
     def show(self) -> dict[str, Any]:
@@ -130,58 +165,76 @@ class RequestCall(OperationCall):
         return _named(serialized(self.text, {}, None))
 
     def command(self, key: int) -> c.OpenRequest:
-        """Return the command that opens the request."""
+        """Return the command that opens the request under the row key `key`."""
         raise NotImplementedError
 
     def before_opening(self) -> None:
-        """Prepare for the write. Called in the loop iteration in which the command is queued."""
+        """Prepare for opening the request. This is called in the loop iteration in which the command is queued."""
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
-        """Open the request."""
+        """Apply the command that opens the request. Subclasses do more in the same transaction."""
         return transaction.apply(self.attempt.claim.key, command)
 
     def withdraw(self) -> None:
-        """Withdraw the request. An answer that arrived meanwhile is noted as unused."""
+        """Close the request, whose answer is no longer needed. An answer that has just arrived is marked as unused."""
         command = c.Withdraw(self.attempt.claim.epoch, self.position)
         self.attempt.write_buffer.transact(partial(decisions.withdraw, key=self.attempt.claim.key, command=command))
 
     def on_branch_stopped(self, branch: Branch) -> None:
-        """Withdraw the request of a stopped branch. If the chapter ends, keep it for the same call in the next."""
-        ended = branch.ended_chapter
-        if ended is None or self.name == "message":
+        """Withdraw the request of a stopped branch, or carry it over if the stop comes from the end of the chapter.
+
+        The wait for a message is always withdrawn, which makes its message available to the next chapter.
+        """
+        chapter_end = branch.ended_chapter
+        if chapter_end is None or self.name == "message":
             self.withdraw()
         else:
-            ended.unread[self.position] = None
+            chapter_end.unread[self.position] = None
 
     def outcome_of(self, request: RequestState) -> str | None:
-        """Return the outcome of the closed request as the journal stores it; None if the answer is unusable."""
+        """Return the outcome of a closed request as the journal stores it.
+
+        None means that the answer is unusable, and that the request has been reopened.
+        """
         raise NotImplementedError
 
     def before_delivery(self, request: RequestState, moment: Moment) -> None:
-        """Note that the outcome of the closed request is about to be delivered."""
+        """Do any bookkeeping before the outcome is queued for delivery. `moment` says when the request was decided."""
 
     def reopen(self, request: RequestState, problems: Iterable[tuple[str, str]]) -> None:
-        """Reopen the request, because its answer passed the schema but the type rejects it."""
+        """Reopen the request, because its answer has passed the JSON Schema but the Python type rejects it.
+
+        `problems` has a path and a message for each validation error.
+        """
         reason = _wording.problem_list(problems)
         self.attempt.eviction.activate()
         self.reject_answer(request, c.RefuseAnswer(self.attempt.claim.epoch, request.id, reason))
 
     def reject_answer(self, request: RequestState, command: c.RefuseAnswer) -> None:
-        """Reject the answer, so that the request can be answered again."""
+        """Send the command that rejects the answer, so that the request can be answered again."""
         self.attempt.write_buffer.send(command)
 
     def is_settled_by(self, recorded: Recorded, request: RequestState) -> bool:
-        """Return whether a request with other rules was decided before the code saw it, and the decision stands."""
+        """Return whether a request that other code opened here is already decided, and that decision still stands.
+
+        The request had other rules, and no code has seen its answer yet. `recorded` is its record in the journal, and
+        `request` its stored state. Subclasses also check the answer against the new rules.
+        """
         is_same = recorded.name == self.name and self._has_text_of(recorded)
         return is_same and request.status not in ("open", "cancelled")
 
 
 def _named(parts: dict[str, Any]) -> dict[str, Any]:
+    """Replace the indexes 0 and 1 in the paths of a request's parts with ``text`` and ``payload``, for people."""
     return {path.replace("0", "text", 1).replace("1", "payload", 1): value for path, value in parts.items()}
 
 
 async def ask(branch: Branch, call: RequestCall) -> str:
-    """Return the outcome of a request as the journal stores it, unless its branch is stopped first."""
+    """Return the outcome of a request as the journal stores it.
+
+    Raises:
+        BranchStopped: the branch was stopped before it received the outcome.
+    """
     outcome = await _outcome_of(branch, call)
     if branch.is_stopped:  # another branch finished or failed while the outcome waited for its turn
         account_for_unread(call.attempt.journal, call.position, call.attempt.stop_for_mismatch)
@@ -192,13 +245,14 @@ async def ask(branch: Branch, call: RequestCall) -> str:
 
 
 async def _outcome_of(branch: Branch, call: RequestCall) -> str:
-    """Replay the answer, reuse that of an earlier attempt, or wait for one."""
+    """Replay the request's outcome, reuse the outcome from an earlier attempt, or wait for an answer."""
     attempt, position = call.attempt, call.position
     recorded = check_recorded(attempt, position, call)
     if recorded is not None and recorded.completed is not None:
         replayed = await replay_outcome(attempt, branch, position, recorded.completed)
         return replayed.value or "null"
 
+    # A request that is already open keeps its digest, which an earlier release may have computed differently.
     digest = (recorded and recorded.digest) or call.stored_digest()
     if recorded is None:
         reused = await take_reusable(attempt, branch, position, call)
@@ -212,13 +266,21 @@ async def _outcome_of(branch: Branch, call: RequestCall) -> str:
 
 
 def _check_if_new(call: RequestCall) -> None:
-    """Check who may answer a new request. A recorded approval stays valid when its approver retries the run."""
+    """Reject a new request that nobody could answer.
+
+    A recorded request is not checked again. Whoever retries a run counts as one of its starters, and that must not
+    invalidate an approval that the same person has given.
+    """
     if call.config is not None and call.position not in call.attempt.history.recorded:
         check_config(call.config, parse_policy(call.attempt.claim.state.policy).starters)
 
 
 async def _pass_boundary(branch: Branch, call: RequestCall, recorded: Recorded | None) -> None:
-    """Wait until the request may open. If its branch is stopped, do what an earlier process died before doing."""
+    """Wait until the request may be opened.
+
+    If the branch is stopped instead, withdraw or carry over the request of an earlier pass, which may have crashed
+    before it could do so.
+    """
     try:
         await call.attempt.pass_boundary(branch, durable=False)
     except BranchStopped:
@@ -228,13 +290,13 @@ async def _pass_boundary(branch: Branch, call: RequestCall, recorded: Recorded |
 
 
 def _is_unsettled(branch: Branch, call: RequestCall, recorded: Recorded | None) -> bool:
-    """Return whether a stopped branch leaves an open request, a message, or an answer that no code has read."""
+    """Return whether a stopped branch would leave an open request, a consumed message or an unread answer behind."""
     history = call.attempt.history
-    pending = newest_in_state(call.attempt.claim.state, call.position)
-    if pending is not None and pending.status == "open":
+    request = newest_in_state(call.attempt.claim.state, call.position)
+    if request is not None and request.status == "open":
         return True
-    closed = history.answered.get(call.position)
-    if closed is not None and "message" in decode(closed.value):
+    closing_event = history.answered.get(call.position)
+    if closing_event is not None and "message" in decode(closing_event.value):
         return True
     if recorded is None:
         return False
@@ -242,12 +304,12 @@ def _is_unsettled(branch: Branch, call: RequestCall, recorded: Recorded | None) 
 
 
 class _EarlierRequest(NamedTuple):
-    """The request that a call finds in its place.
+    """The existing request, if any, that a call finds before it opens its own.
 
     Attributes:
-        still_counts: the one at its position gives the answer.
-        replaced: the one that other code has opened there.
-        carried: the one that the previous chapter has left for this call.
+        still_counts: the request at the call's position provides the answer, so nothing is opened.
+        replaced: the request that other code opened at this position. Unless it still counts, it is withdrawn.
+        carried: the record of a request of the previous chapter, which this call continues.
     """
 
     still_counts: bool = False
@@ -256,21 +318,25 @@ class _EarlierRequest(NamedTuple):
 
 
 async def _find_earlier_request(branch: Branch, call: RequestCall, recorded: Recorded | None) -> _EarlierRequest:
+    """Return the existing request that a call can use or has to replace.
+
+    `recorded` is the record that matches the call, if there is one. Any other record at the position is of other code.
+    """
     if recorded is not None:
         return _EarlierRequest(still_counts=True)
     attempt = call.attempt
-    of_other_code = attempt.history.recorded.get(call.position)
-    if of_other_code is not None:
+    other_record = attempt.history.recorded.get(call.position)
+    if other_record is not None:
         if call.config is not None:
             check_config(call.config)
         replaced = await find(attempt, branch, partial(read_newest, attempt.claim.key, call.position))
         if replaced is not None:
-            return _EarlierRequest(call.is_settled_by(of_other_code, replaced), replaced)
+            return _EarlierRequest(call.is_settled_by(other_record, replaced), replaced)
     return _EarlierRequest(carried=attempt.history.take_carried(call.continues))
 
 
 class _AnswerWait(RequestWait):
-    """The wait for a request of the workflow's code, whose records have this `digest`."""
+    """The wait for the answer to a request of workflow code. `digest` goes into the request's records."""
 
     def __init__(self, branch: Branch, call: RequestCall, digest: str, earlier: _EarlierRequest) -> None:
         super().__init__(call.attempt, branch, call.position)
@@ -279,7 +345,7 @@ class _AnswerWait(RequestWait):
         self._earlier = earlier
 
     async def answer(self) -> str:
-        """Return the outcome as the journal stores it."""
+        """Open the request if necessary, wait until it closes, and return its outcome."""
         if not self._earlier.still_counts:
             self._call.before_opening()
         try:
@@ -306,22 +372,27 @@ class _AnswerWait(RequestWait):
             self._take(request)
 
     def _take(self, request: RequestState) -> None:
+        """Convert the closed request to its outcome and deliver that, unless the call rejects the answer."""
         try:
-            value = self._call.outcome_of(request) if self.is_waiting else None
+            outcome = self._call.outcome_of(request) if self.is_waiting else None
         except Exception as error:  # noqa: BLE001 - a type of the user's may raise anything
-            # The type has failed, and has not rejected the answer, so the answer is kept for code that can read it.
+            # This is a bug in the type, and not a validation error. Keep the answer for code that can read it.
             self.attempt.stop_for_mismatch(misfit(self.position, f"answer to {self._call.description}", error))
             return
-        if value is not None:
-            entry = c.Entry("request.completed", self.position, self._call.name, self._digest, None, value)
-            self.deliver(request, value, entry)
+        if outcome is not None:
+            entry = c.Entry("request.completed", self.position, self._call.name, self._digest, None, outcome)
+            self.deliver(request, outcome, entry)
 
     def before_delivery(self, request: RequestState, moment: Moment) -> None:
         self._call.before_delivery(request, moment)
 
 
 def _in_place_of(replaced: RequestState, command: c.OpenRequest) -> c.OpenRequest:
-    """Return the command for a changed question. No timeout overrides a rejection, and voters learn of the change."""
+    """Adjust the command for a request that replaces the request of other code.
+
+    If the old request was rejected, a timeout cannot approve the new one. If people had responded to the old request,
+    the new one says that the question has changed.
+    """
     if replaced.status == "rejected":
         command = command._replace(auto_approve=False)
     if replaced.responses != "[]":
@@ -330,7 +401,10 @@ def _in_place_of(replaced: RequestState, command: c.OpenRequest) -> c.OpenReques
 
 
 def _note_answer_used(call: RequestCall) -> None:
-    """In a retry or fork, note that the code has read an answer which an earlier pass may have left unused."""
+    """In a retry or fork, remove the note "unused" from an answer that the code has now read.
+
+    An answer gets that note if an earlier pass or run has ended without reading it.
+    """
     attempt, state = call.attempt, call.attempt.claim.state
     is_first_attempt = state.attempt <= 1 and state.origin is None
     if call.config is None or is_first_attempt or call.position in attempt.matcher.replaced:
@@ -340,11 +414,11 @@ def _note_answer_used(call: RequestCall) -> None:
         attempt.write_buffer.transact(partial(decisions.note_used, request_id=recorded.request_id))
 
 
-def _reuse_request(transaction: Transaction, attempt: Attempt, carried: Recorded, position: str, mark: str) -> Any:
-    """Continue a request of the previous chapter at a position."""
+def _reuse_request(transaction: Transaction, attempt: Attempt, carried: Recorded, position: str, digest: str) -> Any:
+    """Move a request that was carried over from the previous chapter to `position`, under a new digest."""
     assert carried.begun is not None
     request_id = decode(carried.begun.value)["requestId"]
-    decision = transaction.apply(attempt.claim.key, c.ReuseRequest(attempt.claim.epoch, request_id, position, mark))
+    decision = transaction.apply(attempt.claim.key, c.ReuseRequest(attempt.claim.epoch, request_id, position, digest))
     # A query for the newest request at this position must not find one of an earlier chapter.
     transaction.execute("leave_requests", attempt.claim.key, position)
     return decision

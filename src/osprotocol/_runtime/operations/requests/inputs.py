@@ -1,4 +1,11 @@
-"""The requests that return a typed value: inputs, messages and calls."""
+"""Implements the requests that return a typed value: `ctx.wait_for_input`, `wait_for_message` and `wait_for_call`.
+
+A person answers an *input*. A *message* is sent by a program to a *topic*, which is a name and a key, and is stored
+until a run consumes it. A *call* is a message whose sender waits for a reply (see `conversation.py`). `ask.py` replays,
+reuses or opens the request; the classes here build its command and validate its answer.
+
+The journal stores the outcome as ``{"expired": false, "value": ...}``, or as ``{"expired": true}`` after a timeout.
+"""
 
 from __future__ import annotations
 
@@ -45,18 +52,28 @@ from osprotocol.protocol._options import span_ms
 from osprotocol.protocol.approval import ApprovalConfig
 
 _READ_AS = "readAs"
+"""The field of an outcome that describes the type which first read the answer, as ``[checksum, rivals, keys]``.
+
+These are the fields of `Provenance`. A replay compares them with the current type, to notice a renamed field or class.
+"""
 
 
 def require_format_of_answer(attempt: Attempt, codec: Codec[Any], answer: str | bytes) -> None:
-    """Keep the workers from a run that would read an answer as something else than this type has."""
+    """Raise the run's format if workers of earlier releases would read an answer differently than `codec` does."""
     attempt.write_buffer.require_format_of(answer)
+    # Release 0.3.0 ignores the classes in the type metadata. That matters if they select the member of a union.
     notes = notes_in(answer) if codec.has_classes and codec.prepare().members.rivals else {}
     if PROVENANCE in notes and codec.read_members(answer, notes)[1]:
         attempt.write_buffer.require_format(SAFE_RECOVERY)
 
 
 class _InputCall(RequestCall):
-    """One call of `ctx.wait_for_input`."""
+    """One call of `ctx.wait_for_input`, and the base class of the other requests for a typed value.
+
+    Attributes:
+        codec: the type of the answer.
+        timeout_ms: how long the request stays open; None for no limit.
+    """
 
     __slots__ = ("codec", "timeout_ms")
     _name = "input"
@@ -70,14 +87,17 @@ class _InputCall(RequestCall):
         timeout_ms: int | None,
         config: ApprovalConfig | None = None,
     ) -> None:
-        people = (list(config.approvers),) if config is not None and config.approvers else ()  # absent in version 0.1
+        approvers = (
+            (list(config.approvers),) if config is not None and config.approvers else ()
+        )  # absent in version 0.1
         rules = () if config is None else rules_of(config)
         schema = codec.shared_schema(with_extensions=False)
-        super().__init__(attempt, position, text, (schema, timeout_ms, *people, *rules), config)
+        super().__init__(attempt, position, text, (schema, timeout_ms, *approvers, *rules), config)
         self.codec = codec
         self.timeout_ms = timeout_ms
 
     def load(self, outcome: str) -> Any:
+        """Return the answer in a stored outcome as its type; None if the request has expired."""
         return None if decode(outcome)["expired"] else self.codec.load(value_in(outcome, "value"))
 
     def command(self, key: int) -> c.OpenRequest:
@@ -85,6 +105,7 @@ class _InputCall(RequestCall):
         return request if self.config is None else request._replace(**eligibility_fields(self.config))
 
     def outcome_of(self, request: RequestState) -> str | None:
+        """Return the JSON of the outcome. If the type rejects the answer, reopen the request and return None."""
         if request.status == "expired":
             return encode({"expired": True})
         answer = request.answer or "null"
@@ -102,19 +123,28 @@ class _InputCall(RequestCall):
         return with_last_field(head, answer)
 
     def check_receiver(self, outcome: str, read_as: list[Any] | None, value: Any) -> None:
-        """Compare the type with the one that first read the answer. Earlier releases kept only a digest of it."""
+        """Stop the run if a deploy has changed the type so that a recorded answer has another meaning.
+
+        Args:
+            outcome: the stored outcome.
+            read_as: its field `_READ_AS`; None if it has none, as in the records of earlier releases.
+            value: the answer as the current type has loaded it.
+        """
         recorded = self.attempt.history.recorded.get(self.position)
+        # Earlier releases kept only a digest of the rules, which include the schema. If that is the same, so is the
+        # type.
         if read_as is None and recorded and recorded.fingerprint.rules == arguments_digest(self.rules, {}):
             return
-        data, (checksum, rivals, keys) = value_in(outcome, "value"), read_as or ("", (), {})
-        receiver = provenance_of(data)._replace(checksum=checksum, rivals=rivals, keys_by_class=keys)
+        data, (checksum, rivals, keys_by_class) = value_in(outcome, "value"), read_as or ("", (), {})
+        receiver = provenance_of(data)._replace(checksum=checksum, rivals=rivals, keys_by_class=keys_by_class)
         check_type(self.attempt, self.position, self.codec, data, value, receiver)
 
     def head_of_outcome(self) -> str:
-        """Return the JSON of an outcome up to its value."""
+        """Return the beginning of an outcome's JSON, up to where the answer is appended."""
         return '{"expired":false,"value":'
 
     def is_settled_by(self, recorded: Recorded, request: RequestState) -> bool:
+        """Return whether an earlier answer stands. It must fit the current schema; a large one is checked later."""
         if not super().is_settled_by(recorded, request):
             return False
         is_checked_later = request.status == "expired" or needs_loading(request.answer)
@@ -122,42 +152,53 @@ class _InputCall(RequestCall):
 
 
 class InterruptAnswer(NamedTuple):
-    """In place of the `type` of `ctx.wait_for_input`, says that a graph's ``interrupt()`` asks."""
+    """Wraps the `type` argument of `ctx.wait_for_input`, to mark the request as a LangGraph ``interrupt()``."""
 
     type: Any
 
 
 class _InterruptCall(_InputCall):
-    """The input for an ``interrupt()``. Its digests are those of a plain input, as in earlier releases."""
+    """The input for an ``interrupt()``. Its digests are those of a plain input, to match earlier releases' records."""
 
     def command(self, key: int) -> c.OpenRequest:
         return super().command(key)._replace(is_from_interrupt=True)
 
 
 class _MessageCursors:
-    """By topic, the last message that this pass has consumed. The dict is replaced when a message is put back."""
+    """The number of the last message that this pass has consumed in each topic, so that a search can start there.
+
+    If a message is put back, the numbers no longer hold. The dict is then replaced and not cleared, so that waits which
+    were opened earlier update only the discarded dict.
+    """
 
     def __init__(self) -> None:
         self.by_topic: dict[str, int] = {}
 
 
 class _MessageCall(_InputCall):
-    """One call of `ctx.wait_for_message`."""
+    """One call of `ctx.wait_for_message`. Its `text` is the message's name and key."""
 
     _name = "message"
     message_cursors: dict[str, int] | None = None
-    """Those of the pass when the request was opened."""
+    """The dict `_MessageCursors.by_topic` as of when the request was opened; None if this pass has not opened it."""
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
-        """Also match the source's key in a fork: a message without a key is addressed by the run's id."""
-        parts, state = super().differing(recorded), self.attempt.claim.state
-        if parts is not None and parts.keys() == {"payload"} and recorded.completed is not None:
+        """Compare as for any request, but in a fork, also match a message that the source run has received.
+
+        The default key of a message is the run's id, which differs in a fork.
+        """
+        differences, state = super().differing(recorded), self.attempt.claim.state
+        # The part "payload" is the message's key.
+        if differences is not None and differences.keys() == {"payload"} and recorded.completed is not None:
             _, message_key = self.text
-            return None if message_key == state.root_of_keys != state.seed else parts
-        return parts
+            return None if message_key == state.root_of_keys != state.seed else differences
+        return differences
 
     def can_reuse(self, offered: Recorded) -> bool:
-        """A message is not sent again, so it counts under another timeout or type too."""
+        """Reuse a received message even under another timeout or type, because it is not sent again.
+
+        An expired wait is reused only under the same rules.
+        """
         return super().can_reuse(offered) if offered.failure else self.differing(offered) is None
 
     def command(self, key: int) -> c.OpenRequest:
@@ -165,10 +206,12 @@ class _MessageCall(_InputCall):
         return message_request(key, self.attempt.claim.epoch, self.position, name, topic, self.codec, self.timeout_ms)
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
+        """Open the wait, and give it the oldest stored message that the run has not consumed, if there is one."""
         attempt, history, cursors = self.attempt, self.attempt.history, self.attempt.local(_MessageCursors)
-        after = cursors.by_topic.get(command.topic or "", 0)
+        last_consumed = cursors.by_topic.get(command.topic or "", 0)
         is_first = not history.retry_event and self.position not in history.recorded
-        if messages.wait_for(transaction, attempt.claim.key, command, after, is_first=is_first):
+        # True means that a retry has put back the message that it consumed here before.
+        if messages.wait_for(transaction, attempt.claim.key, command, last_consumed, is_first=is_first):
             cursors.by_topic = {}
         self.message_cursors = cursors.by_topic
 
@@ -177,6 +220,7 @@ class _MessageCall(_InputCall):
             self.message_cursors[request.topic] = moment.message  # messages are delivered in order
 
     def withdraw(self) -> None:
+        """Close the wait, and put back a message that it has received but the code has not seen."""
         attempt, command = self.attempt, c.Withdraw(self.attempt.claim.epoch, self.position)
 
         def stop(transaction: Transaction) -> None:
@@ -186,8 +230,9 @@ class _MessageCall(_InputCall):
         attempt.write_buffer.transact(stop)
 
     def reject_answer(self, request: RequestState, command: c.RefuseAnswer) -> None:
+        """Skip a message that the type rejects, and wait for the next one."""
         attempt = self.attempt
-        # The next message may already be stored.
+        # The next message may already be stored, so this commit may produce the outcome.
         done = attempt.scheduler.expect(lambda _: attempt.pump(), is_busy=False, for_outcome=True)
         attempt.write_buffer.transact(
             lambda transaction: messages.skip_invalid(transaction, attempt.claim.key, request, command), done
@@ -195,7 +240,7 @@ class _MessageCall(_InputCall):
 
 
 class _WaitForCall(_MessageCall):
-    """One call of `ctx.wait_for_call`. Its outcome also has the number of the message, which the answer needs."""
+    """One call of `ctx.wait_for_call`. Its outcome also has the message's number, to which the reply is addressed."""
 
     def before_opening(self) -> None:
         self.attempt.write_buffer.require_format(STABLE_REPLAY)
@@ -209,22 +254,28 @@ class _WaitForCall(_MessageCall):
 
 
 async def ask_input(attempt: Attempt, branch: Branch, prompt: str, type: Any, config: ApprovalConfig) -> Any:
-    """Ask for a value at the next position of a branch. The `config` says who may answer, and until when."""
-    call = _InputCall
+    """Ask a person for a value at the branch's next position, and return it as `type`.
+
+    `config` says who may answer, and until when.
+    """
+    call_class = _InputCall
     if isinstance(type, InterruptAnswer):
-        call, type = _InterruptCall, type.type
+        call_class, type = _InterruptCall, type.type
     codec: Codec[Any] = Codec(type, f"answer to {prompt!r}")
     codec.prepare()
     check_config(config)
     check_prompt(prompt, "prompt of wait_for_input")
     position = branch.next_position()
-    return await _ask_value(branch, call(attempt, position, (prompt,), codec, config.timeout_ms, config))
+    return await _ask_value(branch, call_class(attempt, position, (prompt,), codec, config.timeout_ms, config))
 
 
 async def ask_message(
     attempt: Attempt, branch: Branch, name: str, type: Any, key: str | None, timeout: float | timedelta | None
 ) -> Any:
-    """Wait for a message at the next position of a branch."""
+    """Wait for a message at the branch's next position, and return its value as `type`.
+
+    Without a `key`, this waits for a message that is addressed to the run itself.
+    """
     codec: Codec[Any] = Codec(type, f"message {name!r}")
     codec.prepare()
     timeout_ms = span_ms(timeout, "wait_for_message.timeout", least=1)
@@ -233,7 +284,7 @@ async def ask_message(
 
 
 async def ask_call(attempt: Attempt, branch: Branch, name: str, type: Any, timeout: float | timedelta | None) -> Any:
-    """Wait for a call at the next position of a branch, and return the number and the value of its message."""
+    """Wait for a call at the branch's next position, and return the number and the value of its message."""
     codec: Codec[Any] = Codec(type, f"call {name!r}")
     codec.prepare()
     timeout_ms = span_ms(timeout, "wait_for_call.timeout", least=1)
@@ -242,16 +293,24 @@ async def ask_call(attempt: Attempt, branch: Branch, name: str, type: Any, timeo
 
 
 async def _ask_value(branch: Branch, call: _InputCall) -> Any:
+    """Get the outcome of the request, and return the answer as its type.
+
+    Raises:
+        InputExpiredError: the request has timed out.
+    """
     attempt, prompt = call.attempt, call.prompt
-    value = await ask(branch, call)
-    outcome = decode(value)
+    outcome_json = await ask(branch, call)
+    outcome = decode(outcome_json)
     if outcome["expired"]:
-        expired = InputExpiredError(outcome.get(RUN, attempt.claim.id), prompt, call.timeout_ms)
+        # An inherited expiry names the run in which it happened, so that the error's text stays the same in a retry.
+        error = InputExpiredError(outcome.get(RUN, attempt.claim.id), prompt, call.timeout_ms)
         if call.is_from_first_release:
-            first_release.restore_text(expired)
-        expired.__osp_position__ = call.position  # type: ignore[attr-defined]
-        raise expired
-    loaded = load(attempt, call.position, f"answer to {prompt!r}", call.load, value)
+            first_release.restore_text(error)
+        error.__osp_position__ = call.position  # type: ignore[attr-defined]
+        raise error
+    loaded = load(attempt, call.position, f"answer to {prompt!r}", call.load, outcome_json)
     if call.codec.has_classes:
-        call.check_receiver(value, outcome.get(_READ_AS), loaded[1] if isinstance(call, _WaitForCall) else loaded)
+        call.check_receiver(
+            outcome_json, outcome.get(_READ_AS), loaded[1] if isinstance(call, _WaitForCall) else loaded
+        )
     return loaded

@@ -1,4 +1,10 @@
-"""Asks a person for the outcome of a step or child run that may already have had its effect."""
+"""Asks a person for the outcome of a step or child run that may already have had its effect.
+
+The runtime opens such an attention request when it can neither safely execute a call nor safely skip it, such as an
+at-most-once step that a crash has interrupted. The person answers ``retry`` to execute the call, ``skip`` with a value
+to use as its result, or ``accept`` to use the outcome of an earlier call. The caller writes the prompt, and acts on the
+returned `Choice`.
+"""
 
 from __future__ import annotations
 
@@ -24,37 +30,55 @@ from osprotocol.errors import (
 
 
 class GivenResult(NamedTuple):
-    """The answer ``skip``, with the JSON of the result to use."""
+    """The answer ``skip``: do not execute the call, and use this JSON as its result."""
 
     json: str
 
 
 class AcceptedRecord(NamedTuple):
-    """The answer ``accept``: use the outcome of the reusable record with this digest."""
+    """The answer ``accept``: use the outcome of the earlier call whose record has this digest."""
 
     digest: str
 
 
 Choice: TypeAlias = GivenResult | AcceptedRecord | None
-"""None stands for the answer ``retry``, which executes the call."""
+"""A person's answer. None stands for ``retry``, which executes the call."""
 
 
 class OutcomeRequest(RequestWait):
-    """An attention request at the position of a call. A given result has to fit the type `result`."""
+    """An attention request at the position of the call that it asks about.
+
+    Args:
+        attempt: the attempt that makes the call.
+        branch: the branch that waits for the answer.
+        position: the position of the call.
+        prompt: the text that the person reads.
+        payload: the request's data. To offer ``accept``, it has the record's digest under ``accept``.
+        result_codec: the call's result type, which a value given with ``skip`` must fit.
+    """
 
     def __init__(
-        self, attempt: Attempt, branch: Branch, position: str, prompt: str, payload: dict[str, Any], result: Codec[Any]
+        self,
+        attempt: Attempt,
+        branch: Branch,
+        position: str,
+        prompt: str,
+        payload: dict[str, Any],
+        result_codec: Codec[Any],
     ) -> None:
         super().__init__(attempt, branch, position)
         self._prompt = prompt
-        self._result = result
-        self._secrets = secrets_of_type(result.annotation)
-        # The note of secrets in the payload covers the answer too.
+        self._result = result_codec
+        self._secrets = secrets_of_type(result_codec.annotation)
+        # If the result type has secrets, mark the field "value" as secret. The payload's mark also applies to the
+        # answer.
         self._payload = with_mark(encode(payload), self._secrets and {"properties": {"value": ALL_SECRET}})
         self._is_cleanup = attempt.cancellation.is_delivered or branch.rolls_back
+        """Whether the call is part of a cleanup or a rollback, whose request is opened even though the run is
+        cancelling."""
 
     async def ask(self, *, is_opened: bool) -> Choice:
-        """Return what the person has chosen."""
+        """Wait for the answer, and return it. `is_opened` says that an earlier pass has opened the request."""
         try:
             choice: Choice = await self.outcome(is_opened=is_opened)
         except BranchStopped:
@@ -72,6 +96,7 @@ class OutcomeRequest(RequestWait):
         return transaction.apply(claim.key, command)
 
     def on_decided(self, request: RequestState) -> None:
+        """Deliver the choice, or reopen the request if the given value does not fit the result type."""
         try:
             choice = self._choice_in(request)
         except InvalidValueError as error:
@@ -81,15 +106,20 @@ class OutcomeRequest(RequestWait):
             self.deliver(request, choice)
 
     def _choice_in(self, request: RequestState) -> Choice:
+        """Return the choice in the answer to a closed request.
+
+        Raises:
+            InvalidValueError: the value given with ``skip`` does not fit the result type.
+        """
         answer = decode(request.answer)
         action = answer.get("action") if isinstance(answer, dict) else answer
         if action == "accept":
             return AcceptedRecord(decode(request.payload)["accept"]["digest"])
         if action != "skip":
             return None
-        text = encode(answer["value"]) + metadata_of_field(request.answer or "", "value")
-        loaded = self._result.load(text)
+        result_json = encode(answer["value"]) + metadata_of_field(request.answer or "", "value")
+        loaded = self._result.load(result_json)
         if self._secrets:
-            text = marked(text, loaded, self._secrets)
-        require_format_of_answer(self.attempt, self._result, text)
-        return GivenResult(text)
+            result_json = marked(result_json, loaded, self._secrets)
+        require_format_of_answer(self.attempt, self._result, result_json)
+        return GivenResult(result_json)

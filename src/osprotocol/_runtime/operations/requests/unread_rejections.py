@@ -1,8 +1,13 @@
 """Stops a run whose code is about to act as if a rejected approval had been granted.
 
-An `Approval` is always true, because released code such as ``if approval and not approval.approved`` relies on that. So
-we observe what the code does with one that was not granted. Only that and the journal count, and never the lifetime of
-an object: a first pass, a replay and a warm run come to the same conclusion.
+An `Approval` is always true, because correct code such as ``if approval and not approval.approved`` relies on that. The
+price is that ``if await ctx.wait_for_approval(...):`` also passes after a rejection. So the runtime observes what the
+code does with an approval that was rejected or has expired. If the code drops it or only tests its truth, and reads
+none of its attributes, that is an *unread rejection*. Before the code's next effect, `pass_rejections` logs a warning,
+and in clear cases asks an operator.
+
+The conclusion depends only on the code's actions and on the journal, and never on when the object is freed. So a first
+pass, a replay and a warm run all agree.
 """
 
 from __future__ import annotations
@@ -37,25 +42,43 @@ _ADVICE = "test .approved, or call .require()"
 
 
 class _Observers(set["_Observer"]):
-    """Those of an attempt whose approvals have not been read."""
+    """The observers of an attempt's unread approvals. This keeps them alive, since `observer_by_id` is weak."""
 
 
 def observe(attempt: Attempt, branch: Branch, approval: Approval, description: str, site: CallSite) -> None:
-    """Observe what a branch does with the approval that it has requested at `site`, and that was not granted."""
+    """Start observing what the code does with an approval that was not granted.
+
+    Args:
+        attempt: the attempt whose code receives the approval.
+        branch: the branch that has requested it.
+        approval: the object that the code receives.
+        description: the request in words, for messages.
+        site: the call of `ctx.wait_for_approval`, whose bytecode shows how the result is used.
+    """
     observer = _Observer(attempt, branch.position, description, approval, use_of_result(site))
-    dropped = f"an approval {observer.verdict}, but the code at {location_of(site)} ignores the result"
+    problem = f"an approval {observer.verdict}, but the code at {location_of(site)} ignores the result"
     if observer.use is Use.DROPPED:
-        # An approval with a timeout and no verdict to read is a way to wait for a person, or at most that long.
-        attempt.claim.warn_once(observer.note_unread(dropped, stops=approval.outcome == "rejected").warning)
+        # Only a rejection stops the run. Ignoring an expiry is a valid way to wait for a person for a limited time.
+        attempt.claim.warn_once(observer.note_unread(problem, stops=approval.outcome == "rejected").warning)
         return
     attempt.local(_Observers).add(observer)
     observer_by_id[id(approval)] = observer
-    if is_dropped_by(stack_of(branch)):  # through a helper or a group, where any answer may do, as in a race
-        observer.note_unread(dropped, stops=False)
+    # The result is passed up through a helper or a group, and dropped there. Only warn, because any answer may be good
+    # enough, as in a race.
+    if is_dropped_by(stack_of(branch)):
+        observer.note_unread(problem, stops=False)
 
 
 class _Observer:
-    """Observes one approval. What steps do with it does not count, since a replay does not execute them."""
+    """Receives the truth tests and attribute reads of one approval, from the hooks in `Approval`.
+
+    Only the workflow's own code counts. What a step does with the approval is ignored, because a replay does not
+    execute steps.
+
+    Attributes:
+        use: what the bytecode at the call shows about the use of the result.
+        verdict: the outcome in words, for messages.
+    """
 
     def __init__(self, attempt: Attempt, position: str, description: str, approval: Approval, use: Use) -> None:
         self._attempt = attempt
@@ -67,6 +90,11 @@ class _Observer:
         self.verdict = "was rejected" if approval.outcome == "rejected" else "has expired"
 
     def on_truth_test(self, frame: FrameType) -> None:
+        """Note an unread rejection when the user's workflow code first tests the approval, as in ``if approval:``.
+
+        The run is stopped, unless the function also has ``.approved``, ``.outcome`` or ``.require`` from this line on,
+        and the result has other uses than the test. A wrong guess costs a needless request, or leaves only the warning.
+        """
         if self._is_tested or not (isinstance(running.get(), OwnCode) and is_users_frame(frame)):
             return
         self._is_tested = True
@@ -75,13 +103,14 @@ class _Observer:
         self.note_unread(problem, stops=self.use is Use.ONLY_TESTED or not reads_verdict_below(frame))
 
     def on_read(self) -> None:
+        """Stop observing, and forget the unread rejection, because the workflow's code has read the approval."""
         if isinstance(running.get(), OwnCode) and not is_unobserved.get():
             observer_by_id.pop(id(self._approval), None)
             self._attempt.local(_Observers).discard(self)
             self._attempt.diagnostics.forget_rejection(self._position)
 
     def note_unread(self, problem: str, *, stops: bool) -> UnreadRejection:
-        """Note that the current branch continues without having read the verdict."""
+        """Note and return an unread rejection. With `stops`, an operator must decide before the next effect."""
         attempt = self._attempt
         branch = attempt.scheduler.branch_here()
         unread = UnreadRejection(
@@ -100,16 +129,19 @@ class _Observer:
 
 
 async def pass_rejections(attempt: Attempt, branch: Branch, effect: str, *, is_new: bool) -> None:
-    """Before a branch has an effect, let an operator decide about the rejections that its code has not read.
+    """Before a branch causes an effect, warn of its unread rejections, and wait for an operator if one stops the run.
+
+    Rejections that a parallel branch has ignored do not affect this branch.
 
     Args:
-        attempt: has such rejections.
-        branch: has just called a step, a child run or a start, or is ending the chapter.
+        attempt: the attempt that makes the call.
+        branch: the branch that has just called a step, a child run or a start, or is ending the chapter.
         effect: that call in words.
-        is_new: the journal does not have the call. Otherwise, it is too late to ask.
+        is_new: whether the call has no record yet. For a recorded call, it is too late to ask.
 
     Raises:
-        Unwind, BranchStopped: as `Attempt.pass_boundary`.
+        Unwind: the run was unloaded during the wait.
+        BranchStopped: another branch has stopped this branch.
     """
     unread = [
         rejection
@@ -119,10 +151,12 @@ async def pass_rejections(attempt: Attempt, branch: Branch, effect: str, *, is_n
     for rejection in unread:
         attempt.claim.warn_once(rejection.warning)
     while is_new and _undecided(attempt, unread):
-        await attempt.pass_boundary(branch, durable=True)  # an open request holds the run, whichever branch has asked
+        # An open request holds the whole run, so this waits for the answer, whichever branch has asked.
+        await attempt.pass_boundary(branch, durable=True)
         undecided = _undecided(attempt, unread)
         if undecided and attempt.barrier.is_cancel_held_back:
-            await attempt.scheduler.wait_on(branch, StopWait())  # not even a `finally` block may go on with this call
+            # The run is cancelling. Not even a `finally` block may make this call, so wait for the cancel.
+            await attempt.scheduler.wait_on(branch, StopWait())
         elif undecided:
             _ask(attempt, undecided, effect)
     for rejection in unread:
@@ -130,20 +164,20 @@ async def pass_rejections(attempt: Attempt, branch: Branch, effect: str, *, is_n
 
 
 def _undecided(attempt: Attempt, unread: Sequence[UnreadRejection]) -> list[UnreadRejection]:
-    """Return those that stop the run, unless an operator has answered: with ``retry``, or by cancelling the run."""
+    """Return the rejections that stop the run and that no operator has decided, with ``retry`` or with a cancel."""
     history = attempt.history
 
     def is_decided(rejection: UnreadRejection) -> bool:
         if attempt.cancellation.is_delivered and not rejection.is_in_cleanup:
             return True
-        question = decode(history.markers.value_of(rejection.position, QuestionedRejection()))
-        return question is not None and question["requestId"] in history.answered_holds
+        marker_value = decode(history.markers.value_of(rejection.position, QuestionedRejection()))
+        return marker_value is not None and marker_value["requestId"] in history.answered_holds
 
     return [rejection for rejection in unread if rejection.stops and not is_decided(rejection)]
 
 
 def _ask(attempt: Attempt, undecided: Sequence[UnreadRejection], effect: str) -> None:
-    """Open the request that holds the run, and note it at the position of each approval."""
+    """Open an attention request that holds the run, and record its id in a marker at each approval's position."""
     claim, is_in_cleanup = attempt.claim, attempt.cancellation.is_delivered
     first = undecided[0]
     others = f", and to {len(undecided) - 1} more" if len(undecided) > 1 else ""
@@ -169,6 +203,7 @@ def _ask(attempt: Attempt, undecided: Sequence[UnreadRejection], effect: str) ->
 
 
 def _on_asked(attempt: Attempt, operation: Operation) -> None:
+    """After the commit of `_ask`, add its markers to the history, so that this pass recognizes the answer."""
     if operation.error is not None:
         attempt.claim.lose(operation.error)
         return

@@ -1,4 +1,10 @@
-"""`RequestWait`: opens a request or finds it open, and suspends a branch until it has closed."""
+"""Opens a request, and suspends a branch until that request has closed.
+
+A *request* is a stored question to a person, or a wait for a message. It stays open while the run is parked, so a later
+pass has to find it again, and may find it already answered. `RequestWait` handles that for the requests of workflow
+code and for the runtime's own attention requests. It passes each answer through the attempt's `OutcomeQueue`, so that
+branches receive their outcomes in the order in which those happened.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +32,10 @@ from osprotocol.errors import (
 
 
 class RequestWait(ABC):
-    """The wait of one branch for the request at a position. Subclasses say what is asked, and what an answer means."""
+    """The wait of one branch for the request at a position.
+
+    A subclass implements `open`, which says what is asked, and `on_decided`, which says what an answer means.
+    """
 
     def __init__(self, attempt: Attempt, branch: Branch, position: str) -> None:
         self.attempt = attempt
@@ -36,20 +45,23 @@ class RequestWait(ABC):
 
     @abstractmethod
     def open(self, transaction: Transaction) -> Any:
-        """Open the request."""
+        """Open the request in a transaction. Return the command's `Decision`, or None if there is none to inspect."""
 
     @abstractmethod
     def on_decided(self, request: RequestState) -> None:
-        """Pass the outcome of the closed request to `deliver`, or reject its answer."""
+        """Handle a request that was answered or has expired: pass its outcome to `deliver`, or reject the answer."""
 
     async def outcome(self, *, is_opened: bool) -> Any:
-        """Return what `deliver` gets. `is_opened` means that an earlier pass has opened the request."""
+        """Open the request if necessary, wait until it closes, and return the value that is passed to `deliver`.
+
+        `is_opened` says that an earlier pass has opened the request. It is opened again only if it was cancelled since.
+        """
         attempt, scheduler = self.attempt, self.attempt.scheduler
         existing = None
         if is_opened:
             existing = await self._find_existing()
         elif not self.branch.rolls_back:
-            # Checked here, where the error cannot arrive after the run has left memory.
+            # Check the limit before the commit. An error from the commit could arrive after the run has been unloaded.
             check_open_request_limit(attempt.claim.id, scheduler.awaited_requests)
         scheduler.listen(self.position, self._on_closed)
         if existing is None or existing.status == "cancelled":
@@ -60,26 +72,27 @@ class RequestWait(ABC):
 
     @property
     def is_waiting(self) -> bool:
-        """Whether the branch still wants an outcome."""
+        """Whether the branch is still waiting, and no outcome has been queued for it."""
         return self.position in self.attempt.scheduler.answers
 
     def deliver(self, request: RequestState, value: Any, entry: c.Entry | None = None) -> None:
-        """End the wait when it is the turn of this outcome, and record `entry` then."""
+        """Queue `value` for the waiting branch. When its turn comes, `entry` is recorded in the journal, if given."""
         self.attempt.scheduler.listen(self.position, None)
         moment = _moment_of(self.attempt, self.position, request)
         self.before_delivery(request, moment)
         self.attempt.outcome_queue.add(moment, self.branch, self._wait, entry, value)
 
     def before_delivery(self, request: RequestState, moment: Moment) -> None:  # noqa: B027 - it is optional
-        """Note that the outcome of the closed request is about to be delivered."""
+        """Let a subclass do bookkeeping before the outcome is queued. `moment` says when the request was decided."""
 
     def _send_opening(self) -> None:
-        # The commit may bring the outcome: a message may already be stored. Nothing would wake a parked rollback for
-        # work that has ended just before it.
+        # The commit itself may produce the outcome, because a message may already be stored. A rollback also counts as
+        # busy meanwhile: if it were parked, nothing would wake it for work that has ended just before the commit.
         done = self.attempt.scheduler.expect(self._on_opened, is_busy=self.branch.rolls_back, for_outcome=True)
         self.attempt.write_buffer.transact(self.open, done)
 
     async def _find_existing(self) -> RequestState | None:
+        """Return the newest request at this position; None if there is none."""
         request = newest_in_state(self.attempt.claim.state, self.position)
         if request is not None and request.status == "open":
             return request
@@ -89,6 +102,7 @@ class RequestWait(ABC):
         return request
 
     def _on_opened(self, operation: Operation) -> None:
+        """Handle the commit that was to open the request."""
         attempt = self.attempt
         if isinstance(operation.error, StoreError | FencedError):
             attempt.claim.lose(operation.error)
@@ -101,6 +115,7 @@ class RequestWait(ABC):
         attempt.pump()
 
     def _on_closed(self, changes: Mapping[int, Change]) -> None:
+        """Look up the request after an event has reported that it is closed."""
         claim = self.attempt.claim
         request = newest_in_state(claim.state, self.position)
         if request is None:
@@ -109,37 +124,46 @@ class RequestWait(ABC):
             self._on_found(request)
 
     def _on_found(self, request: RequestState | None) -> None:
+        """Act on the current state of the request, if it is closed and the branch still waits for it."""
         if request is None or request.status == "open" or not self.is_waiting:
             return
         if request.status != "cancelled":
             self.on_decided(request)
-        elif self.branch.rolls_back:  # the cancel that has closed it does not end this wait
+        elif self.branch.rolls_back:  # the run's cancel has closed the request, but a rollback still needs the answer
             self._send_opening()
 
 
 def _moment_of(attempt: Attempt, position: str, request: RequestState) -> Moment:
-    """Return when a closed request was decided. For a message that is when it was sent, for an expiry the deadline."""
+    """Return when a closed request was decided, which sets its place in the `OutcomeQueue`.
+
+    For a message, that is when it was sent. For an expiry, it is the deadline.
+    """
     event = attempt.history.take_answer(position)
-    data = {} if event is None or event.at != request.closed_at else decode(event.value)
-    is_recorded = data.get("requestId") == request.id  # false if it was decided between two chapters
+    fields = {} if event is None or event.at != request.closed_at else decode(event.value)
+    is_recorded = fields.get("requestId") == request.id  # false if the request was decided between two chapters
     if request.status == "expired":
+        # A request's id ends with the number of the event that opened it.
         return Moment(request.expires_at or 0, int(request.id.rpartition("-")[2]), is_early=not is_recorded)
     if event is None or not is_recorded:
         return Moment(request.closed_at or 0, attempt.claim.seen + 1, is_early=True)
-    if "sent" in data:
-        return Moment(data["sent"]["at"], data["sent"]["afterEvent"], data["message"], is_early=True)
-    return Moment(event.at, event.number, data.get("message", 0))
+    # The message was already stored when the code began to wait.
+    if "sent" in fields:
+        return Moment(fields["sent"]["at"], fields["sent"]["afterEvent"], fields["message"], is_early=True)
+    return Moment(event.at, event.number, fields.get("message", 0))
 
 
 def newest_in_state(state: RunState, position: str) -> RequestState | None:
-    """Return the newest request at a position from the run's state, which has the open ones and the last closed."""
+    """Return the newest request at a position that the run's state has; None if it has none.
+
+    The state has only the open requests and those that closed last. `read_newest` also finds older ones.
+    """
     for request in reversed(state.requests):
         if request.position == position:
             return request
     return None
 
 
-def read_newest(run: int, position: str, reader: Reader) -> RequestState | None:
-    """Read the newest request at a position from the store."""
-    rows = reader.rows("request_at", (run, position))
+def read_newest(run_key: int, position: str, reader: Reader) -> RequestState | None:
+    """Read the newest request at a position from the store; None if there is none."""
+    rows = reader.rows("request_at", (run_key, position))
     return RequestState._make(rows[0]) if rows else None
