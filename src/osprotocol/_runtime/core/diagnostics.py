@@ -106,7 +106,7 @@ class Diagnostics:
             self.record(not_awaited(call))
 
     def reject_operation(self) -> NoReturn:
-        """Raise why no operation starts any more: the attempt is over, or its code has misused the context."""
+        """Reject a new operation: raise `Unwind` if the attempt is over, or else a copy of the recorded misuse."""
         if self.error is not None and not self._claim.is_over:
             raise type(self.error)(*self.error.args)
         self._swallowed += 1

@@ -78,6 +78,7 @@ def drive(
             scheduler.on_branch_suspended(branch, code)
         elif branch.step is None:
             error = diagnostics.on_foreign_await(code, awaited)
+            # A strict workflow gets the error raised in its code, and the await does not happen.
             if error is not None:
                 continue
             if branch.is_stopped and not claim.is_over:
