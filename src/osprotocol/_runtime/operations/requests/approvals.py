@@ -150,6 +150,7 @@ class _ApprovalCall(RequestCall):
         return any(opened and decode(opened.value)["requestId"] == request_id for opened in opening_events)
 
     def outcome_of(self, request: RequestState) -> str | None:
+        """Return the JSON of the `Approval`; None if the type rejects the edited value, which reopens the request."""
         attempt = self.attempt
         if self.editable is not None and request.answer is not None and request.status == "approved":
             try:
