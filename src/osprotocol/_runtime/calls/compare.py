@@ -413,7 +413,7 @@ class Matcher:
         return answer
 
     def note_divergence(self, position: str) -> None:
-        """Mark hosted code as diverged if it has a step where another step's outcome is still reusable."""
+        """Add a `ctx.host` to `diverged` if a step in it does not reuse the outcome that is left at its position."""
         if (host := host_of(position)) and any(
             record.failure is None for record in self._history.reusable.at(position)
         ):

@@ -201,7 +201,7 @@ class Caller:
 
     @property
     def generated_values_checksum(self) -> str:
-        """The `generated_values` in the details of a call that the current task makes."""
+        """The checksum of generated values to record for a call of the current task; empty if there are none."""
         return "" if self.generated_values is None else self.generated_values.checksum
 
     def note_new_id(self) -> None:
@@ -479,6 +479,7 @@ class DescribedStep(OperationCall):
         return not self.definition.origin and text in repr(self.identify().captured_state.held)
 
     def is_accepted(self, recorded: Recorded) -> bool:
+        """Return whether a person has accepted a record for this call, under the digest of any release."""
         digests = (
             (self.digest, self.arguments.released.digest, *self.arguments.old_digests) if recorded.accepted else ()
         )

@@ -59,7 +59,7 @@ class Edit(NamedTuple):
 
 
 def accepted_edits(accepts: Accepts, source_version: str) -> Iterator[Edit]:
-    """Yield the edits that people have accepted at every position, for one edition of the code."""
+    """Yield the edits that people have accepted for this source version since the run's last recorded operation."""
     for accept in accepts.unused.values():
         stored = decode(accept.value).get("edit") if accept.source_version == source_version else None
         if stored:

@@ -1,7 +1,18 @@
-"""Matches equal operations of one `ctx.host`, such as two runs of one agent, to their labels from earlier passes.
+"""Gives identical calls in one `ctx.host` the same labels as they had in earlier passes.
 
-They arrive in any order, so each is identified by its calling task and by its subject. Either may differ from pass to
-pass: a prompt may contain the time, and another task of a pool may take the item.
+A hosted position is a digest of the call and of a *label*. Calls are *identical* if only the label tells them apart,
+such as two requests to one model. The first pass labels them "1", "2" and so on as they arrive. A replay may see
+another order, so the journal has an `IdenticalCall` for each, with two clues:
+
+- the calling task (see `Lineage`), and the call's *turn*: its number among that task's identical calls.
+- the *subject*, such as a prompt, as an ``exact`` digest and a ``timeless`` one that omits dates and times.
+
+Either clue may fail. A prompt may contain the time or be reworded, and in a pool of tasks, another task may take the
+item. For example, if task A asked about "x" and task B about "y", and in the replay B asks about "x", then B gets A's
+label.
+
+A wrong label gives a task the outcome of another task's call. `MixedUpError` stops the run if a later call reveals
+that. A missed label leaves a record unclaimed, which is a mismatch in a replay, and repeats the call in a retry.
 """
 
 from __future__ import annotations
@@ -15,78 +26,97 @@ from osprotocol._runtime.subjects import Subject
 
 
 class MixedUpError(Exception):
-    """An operation was matched to the records of another."""
+    """A call was, or would be, matched to the record of another task's call."""
 
 
 class IdenticalCalls:
-    """The operations of one kind.
+    """Assigns the labels for one set of identical calls, in one pass.
 
     Args:
-        recorded: their twins in the journal. Operations without a twin are labelled in order of arrival.
-        is_kept: whether the code must call an operation again. The others are only reusable in a retry.
+        recorded: what the journal has of these calls. A call that matches none gets the next unused number.
+        is_kept: returns whether a recorded call still has its position, so that the code must make it again. The others
+            are merely reusable in a retry.
+
+    Attributes:
+        _free: the recorded calls that no call has claimed, by label, lowest number first.
+        _recorded: all recorded calls, by label.
+        _taken: the labels that are recorded, or were proposed in this pass.
+        _by_task, _by_kin, _at_birth: the recorded calls by (task id, turn), for each of the three ids of a `Lineage`.
+        _by_subject: the unclaimed calls by subject digest, and then by label. Timeless digests begin with ``~``.
+        _visited: the (task, turn) of each call in this pass so far.
+        _guessed: for each record that was claimed despite another subject, the claiming task by the record's subject.
+        _unmatched: for each call that found no record with its subject, the calling task by that subject.
+        _next: the label for the next new call.
+        _recorded_count: how many of these calls the earlier passes are known to have made.
+        _vacancies: how many of those left no record, and have not been made again yet.
+        _count: how many calls this pass has made.
     """
 
     def __init__(self, recorded: Iterable[IdenticalCall], is_kept: Callable[[IdenticalCall], bool]) -> None:
         self._is_kept = is_kept
-        self._free = {
-            identical_call.label: identical_call
-            for identical_call in sorted(recorded, key=lambda one: (len(one.label), one.label))
-        }
+        self._free = {call.label: call for call in sorted(recorded, key=lambda call: (len(call.label), call.label))}
         self._recorded, self._taken = dict(self._free), set(self._free)
         self._numbers = count(1)
-        self._by_task = {
-            (identical_call.task, identical_call.turn): identical_call for identical_call in self._free.values()
-        }
-        self._by_kin = {
-            (identical_call.kin, identical_call.turn): identical_call for identical_call in self._free.values()
-        }
+        self._by_task = {(call.task, call.turn): call for call in self._free.values()}
+        self._by_kin = {(call.kin, call.turn): call for call in self._free.values()}
         self._at_birth: dict[tuple[str, str], list[IdenticalCall]] = {}
         self._by_subject: dict[str, dict[str, IdenticalCall]] = {}
-        for identical_call in self._free.values():
-            self._at_birth.setdefault((identical_call.birth, identical_call.turn), []).append(identical_call)
-            for digest in (identical_call.exact, f"~{identical_call.timeless}") if identical_call.exact else ():
-                self._by_subject.setdefault(digest, {})[identical_call.label] = identical_call
+        for call in self._free.values():
+            self._at_birth.setdefault((call.birth, call.turn), []).append(call)
+            for digest in (call.exact, f"~{call.timeless}") if call.exact else ():
+                self._by_subject.setdefault(digest, {})[call.label] = call
         self._visited: set[tuple[str, str]] = set()
         self._guessed: dict[str, str] = {}
         self._unmatched: dict[str, str] = {}
         self._next = self._number()
-        self._recorded_count = max(
-            (int(identical_call.count_so_far) for identical_call in self._free.values()), default=0
-        )
-        self._vacancies = self._recorded_count - len(self._free)  # called earlier, but left no record
+        self._recorded_count = max((int(call.count_so_far) for call in self._free.values()), default=0)
+        # A call leaves no record if its worker is lost while it runs, for example.
+        self._vacancies = self._recorded_count - len(self._free)
         self._count = 0
 
     def has_replaced(self, caller: Lineage, turn: int, subject: Subject, label: str) -> bool:
-        """Return whether an operation has another subject than the reusable one of the same task and turn."""
-        identical_calls = self._at_birth.get((caller.birth, str(turn)), ())
+        """Return whether a call in a retry takes the place of a reusable call with another subject.
+
+        The place is the same turn of the task that was created in the same order. Such code has taken another path than
+        in the earlier attempt. `label` is the one that the call has claimed.
+        """
+        in_same_place = self._at_birth.get((caller.birth, str(turn)), ())
         is_new = label not in self._recorded or self._is_kept(self._recorded[label])
-        return is_new and any(one.timeless != subject.timeless and not self._is_kept(one) for one in identical_calls)
+        return is_new and any(
+            earlier.timeless != subject.timeless and not self._is_kept(earlier) for earlier in in_same_place
+        )
 
     def with_count(self, identical_call: IdenticalCall) -> IdenticalCall:
-        """Return a twin as it would be stored now."""
+        """Return a call with the number of calls so far filled in, for a record that is being written.
+
+        A later pass compares that number with the number of records, to learn how many calls left none.
+        """
         return identical_call._replace(count_so_far=str(max(self._count, self._recorded_count)))
 
     def peek(self, caller: Lineage, turn: int, subject: Subject) -> str:
-        """Return the label that `claim` would return now."""
-        found = self._find(caller, turn, subject)
-        return self._next if found is None else found.label
+        """Return the label that `claim` would return, without claiming it."""
+        match = self._find(caller, turn, subject)
+        return self._next if match is None else match.label
 
     def claim(self, caller: Lineage, turn: int, subject: Subject, proposed: str | None = None) -> str:
-        """Return the label of an operation. A new one gets the next number, or a free label like `proposed`.
+        """Return the label of the recorded call that matches a call, or else a new label.
+
+        A new label is the next unused number. If one is `proposed`, it is that label, with ``+`` appended until it is
+        unique.
 
         Raises:
-            MixedUpError: it was, or now would be, mistaken for an operation of another task.
+            MixedUpError: the call shows that tasks have got, or would get, each other's records.
         """
-        found = self._find(caller, turn, subject) if self._free else None
+        match = self._find(caller, turn, subject) if self._free else None
         if self._by_task:
-            self._check(caller.task, subject, found)
+            self._check(caller.task, subject, match)
             self._visited.add((caller.task, str(turn)))
         self._count += 1
-        if found is not None:
-            del self._free[found.label]
-            for digest in (found.exact, f"~{found.timeless}") if found.exact else ():
-                del self._by_subject[digest][found.label]
-            return found.label
+        if match is not None:
+            del self._free[match.label]
+            for digest in (match.exact, f"~{match.timeless}") if match.exact else ():
+                del self._by_subject[digest][match.label]
+            return match.label
         self._vacancies -= 1
         if proposed is None:
             label, self._next = self._next, self._number()
@@ -98,51 +128,92 @@ class IdenticalCalls:
         return label
 
     def _number(self) -> str:
+        """Return the next number that is not in use as a label."""
         return next(label for label in map(str, self._numbers) if label not in self._taken)
 
     def _find(self, caller: Lineage, turn: int, subject: Subject) -> IdenticalCall | None:
-        here = self._by_task.get((caller.task, str(turn))) or self._inherited(caller, str(turn))
-        own = here if here is not None and here.label in self._free else None
-        is_alike = own is not None and own.timeless == subject.timeless
-        if own is not None and is_alike and (own.exact == subject.exact or (turn == 1 and own.task == caller.task)):
-            return own
-        is_replaced, is_expected = here is not None and not is_alike, self._vacancies > 0
-        if not subject.exact:  # it has moved to this task, unless this task's own had no record
-            return own or (None if is_expected else next(iter(self._free.values()), None))
+        """Return the unclaimed recorded call that best matches a call; None if the call is new.
+
+        The candidates are, in order:
+
+        1. The task's own record for this turn, if it has the same subject. In the first turn, the time in it may
+           differ.
+        2. Another record with exactly this subject, if the work seems to have moved to this task.
+        3. Likewise, a record whose subject differs only in dates and times.
+        4. The task's own record after all, if only dates and times differ or if the code must replay it. In the second
+           case, a deploy may have reworded the prompt. That is a guess, which `_check` watches.
+        """
+        task_record = self._by_task.get((caller.task, str(turn))) or self._inherited(caller, str(turn))
+        free_task_record = task_record if task_record is not None and task_record.label in self._free else None
+        has_same_timeless_subject = free_task_record is not None and free_task_record.timeless == subject.timeless
+        if (
+            free_task_record is not None
+            and has_same_timeless_subject
+            and (free_task_record.exact == subject.exact or (turn == 1 and free_task_record.task == caller.task))
+        ):
+            return free_task_record
+        task_had_other_subject, has_vacancies = (
+            task_record is not None and not has_same_timeless_subject,
+            self._vacancies > 0,
+        )
+        # Without a subject, only the task is a clue. If it has no record, the work of another task has moved here,
+        # unless this may be one of the calls that left no record.
+        if not subject.exact:
+            return free_task_record or (None if has_vacancies else next(iter(self._free.values()), None))
 
         def moved(digest: str, is_distinctive: bool) -> Iterator[IdenticalCall]:
-            """Yield the twins with this subject that their own task will not claim."""
-            for identical_call in self._by_subject.get(digest, {}).values():
-                is_left = is_replaced or (identical_call.task, identical_call.turn) in self._visited
-                may_move = identical_call.task != caller.task and (
-                    not is_expected or turn > 1 or caller.born.isdisjoint((identical_call.task, identical_call.kin))
-                )
-                if is_left or (is_distinctive and may_move):
-                    yield identical_call
+            """Yield the unclaimed records with this subject digest that their own task is not expected to claim.
 
-        found = next(moved(subject.exact, True), None)
-        if found is None and not is_alike:
-            found = next(moved(f"~{subject.timeless}", subject.has_clock), None)
-        return found or (own if own is not None and (is_alike or self._is_kept(own)) else None)
+            `is_distinctive` says that the digest alone is enough evidence to take a record from another task.
+            """
+            for candidate in self._by_subject.get(digest, {}).values():
+                # Either the tasks have divided the work differently, or the record's task has passed it over.
+                is_abandoned = task_had_other_subject or (candidate.task, candidate.turn) in self._visited
+                # A task's first call may be one that left no record. It must not take the record of a task that exists
+                # in this pass, and may still come for it.
+                may_move = candidate.task != caller.task and (
+                    not has_vacancies or turn > 1 or caller.born.isdisjoint((candidate.task, candidate.kin))
+                )
+                if is_abandoned or (is_distinctive and may_move):
+                    yield candidate
+
+        match = next(moved(subject.exact, True), None)
+        if match is None and not has_same_timeless_subject:
+            # A time of day changes by itself. A date alone may be what tells two calls apart, as in daily reports.
+            match = next(moved(f"~{subject.timeless}", subject.has_clock), None)
+        return match or (
+            free_task_record
+            if free_task_record is not None and (has_same_timeless_subject or self._is_kept(free_task_record))
+            else None
+        )
 
     def _inherited(self, caller: Lineage, turn: str) -> IdenticalCall | None:
-        """Return the twin of a task whose arguments have changed: another time, or anything else after a deploy."""
-        identical_call = self._by_kin.get((caller.kin, turn))
-        if (
-            identical_call is None
-            and (identical_calls := self._at_birth.get((caller.birth, turn)))
-            and identical_calls[-1].kin not in caller.born
-        ):
-            identical_call = identical_calls[-1]
-        return None if identical_call is None or identical_call.task in caller.born else identical_call
+        """Return the recorded call that belongs to a task whose arguments have changed; None if there is none.
 
-    def _check(self, task: str, subject: Subject, found: IdenticalCall | None) -> None:
-        """Raise if this call disproves an earlier guess. A record is assumed to be its task's if no subject matches."""
-        if not subject.exact or (found is not None and found.timeless == subject.timeless):
+        The task is recognized by its arguments without dates and times, or else by the order of its creation, since a
+        deploy may change any argument. The record is not returned if its own task also exists in this pass.
+        """
+        candidate = self._by_kin.get((caller.kin, turn))
+        if (
+            candidate is None
+            and (in_same_place := self._at_birth.get((caller.birth, turn)))
+            and in_same_place[-1].kin not in caller.born
+        ):
+            candidate = in_same_place[-1]
+        return None if candidate is None or candidate.task in caller.born else candidate
+
+    def _check(self, task: str, subject: Subject, match: IdenticalCall | None) -> None:
+        """Raise `MixedUpError` if a call shows that a record was wrongly assumed to be its own task's.
+
+        Suppose task A asked about "x" in the first pass. In the replay, A asks about "new" and gets that record, as if
+        the prompt had been reworded. If task B then asks about "x", the guess was wrong. The opposite order is detected
+        too.
+        """
+        if not subject.exact or (match is not None and match.timeless == subject.timeless):
             return
         self._unmatched[subject.timeless] = task
-        if found is not None:
-            self._guessed[found.timeless] = task
-        for digest in (subject.timeless, *(() if found is None else (found.timeless,))):
+        if match is not None:
+            self._guessed[match.timeless] = task
+        for digest in (subject.timeless, *(() if match is None else (match.timeless,))):
             if len({self._guessed.get(digest), self._unmatched.get(digest)} - {None}) > 1:
                 raise MixedUpError

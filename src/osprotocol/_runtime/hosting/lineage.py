@@ -1,8 +1,13 @@
-"""Identifies which of the user's tasks calls an operation in `ctx.host`.
+"""Identifies which of the user's asyncio tasks calls an operation in `ctx.host`, in the same way in every pass.
 
-A task is identified by its parent and by the data in its coroutine's arguments, or else by its index among its parent's
-children. Tasks that frameworks create do not count, since their number may depend on what is replayed: they belong to
-the task that encloses them.
+In ``asyncio.gather(handle("a"), handle("b"))``, both tasks may send identical requests to a model, and a replay must
+give each its own answer. So a task gets ids that derive from its parent and from the data in its coroutine's arguments,
+here "a" and "b", or else from the order of its creation. asyncio reveals these only to a task factory, which
+`tracing_tasks` installs.
+
+Tasks that frameworks create get no ids, since their number may depend on what is replayed. They count as the task that
+encloses them. If a task is identified wrongly, `identical_calls.py` has only the subject of a call to go by, and
+concurrent tasks may get each other's outcomes. Journals store the ids, so the way to compute them must not change.
 """
 
 from __future__ import annotations
@@ -31,24 +36,33 @@ from osprotocol._values.inspection.kinds import LIVE, SCALARS, attributes_of, ki
 from osprotocol.workflow import OwnCode, running
 
 _UNSTORED = 8
+"""How many operations without a record a task remembers for its next step."""
+# Limits on reading a coroutine's arguments: the items in each argument, the characters at each end of a string, and the
+# levels of coroutines that are passed to coroutines.
 _PARTS, _TEXT, _DEPTH = 200, 2_000, 3
 _CREATING = INSTRUMENTATION | {"asyncio", "anyio", "contextlib"}
-"""Packages that create a task for their caller."""
+"""Packages that create a task on behalf of their caller, and so do not decide whose task it is."""
 
 
 class Lineage:
-    """A task of the user's code, with those that frameworks create in it.
+    """The identity of one of the user's tasks, which the tasks that frameworks create inside it share.
+
+    It has three ids, from the most to the least exact. All are empty for the task that `ctx.host` itself creates.
 
     Args:
-        scope: of the workflow.
-        born: shared by all tasks of one `ctx.host`: the `task` and the `kin` of each so far.
+        scope: the workflow's scope, which knows the user's package from libraries.
+        born: the `task` and `kin` ids of the user's tasks so far, in one set that all lineages of a `ctx.host` share.
+            It is empty as long as the user's code has created no task.
 
     Attributes:
-        task: digest of its arguments and of those of its ancestors; empty for the task that `ctx.host` created.
-        kin: the same without dates and times.
-        birth: digest of its index among its siblings, and of those of its ancestors; also empty for that task.
-        count_by_call: how often it has called each operation.
-        unstored: the twins of its newest operations that have no record. Its next step carries them.
+        task: a digest of the task's arguments and those of its ancestors. Siblings with equal arguments are numbered.
+        kin: the same without dates and times, which may differ in the next pass.
+        birth: a digest of the task's index among its siblings, and of the indexes of its ancestors.
+        count_by_call: how often the task has made each call.
+        unstored: the `IdenticalCall` of each recent operation that has no record to store it, such as `ctx.uuid()`. The
+            task's next step stores them. Each is a function, because it is completed when the record is written.
+        _children: how many children had each digest of arguments. Timeless digests begin with ``~``.
+        _count: the number of children.
     """
 
     __slots__ = ("_children", "_count", "birth", "born", "count_by_call", "kin", "scope", "task", "unstored")
@@ -62,58 +76,72 @@ class Lineage:
         self._count = 0
 
     def child(self, coroutine: Any) -> Lineage:
-        """Return the lineage of the next task that this one creates."""
-        child, given = Lineage(self.scope, self.born), subject_of(self.arguments_of(coroutine))
+        """Count a new task that this one creates for a coroutine, and return the new task's lineage."""
+        child, subject = Lineage(self.scope, self.born), subject_of(self.arguments_of(coroutine))
         self._count += 1
-        self._children.update((given.exact, f"~{given.timeless}"))
-        child.task = short_digest(f"{self.task} {given.exact} {self._children[given.exact]}".encode())
-        child.kin = short_digest(f"{self.kin}~{given.timeless} {self._children[f'~{given.timeless}']}".encode())
+        self._children.update((subject.exact, f"~{subject.timeless}"))
+        child.task = short_digest(f"{self.task} {subject.exact} {self._children[subject.exact]}".encode())
+        child.kin = short_digest(f"{self.kin}~{subject.timeless} {self._children[f'~{subject.timeless}']}".encode())
         child.birth = short_digest(f"{self.birth}/{self._count}".encode())
         child.unstored += self.unstored
         self.born.update((child.task, child.kin))
         return child
 
     def arguments_of(self, coroutine: Any, depth: int = 0) -> list[Any]:
-        """Return the data that a coroutine was called with, as far as it is cheap to read.
+        """Return the data that identifies a coroutine which has not started, as far as it is cheap to read.
 
-        Its closure and the attributes of objects count only if there is nothing else: they change more easily.
+        That is the data in its arguments. If there is none, it is the scalar attributes of the objects among them, and
+        failing that, the data in its closure. Those two come last because they change more easily. A wrapper that a
+        tracing library adds is looked through, so that enabling the library changes nothing.
         """
-        given: list[Any] = []
+        arguments: list[Any] = []
         closure: list[Any] = []
         if isinstance(coroutine, ContextOperation):
-            given += coroutine.call_arguments
+            arguments += coroutine.call_arguments
         elif inspect.iscoroutine(coroutine):
-            given, closure = variables_of_coroutine(coroutine)
-            inner = [one for one in (*given, *closure) if issubclass(type(one), Coroutine)]
-            if inner and is_instrumentation(coroutine):
-                return self.arguments_of(inner[0], depth)
-        data, objects = self._read(given, depth)
-        return data or objects or self._read(closure, depth)[0]
+            arguments, closure = variables_of_coroutine(coroutine)
+            wrapped = [value for value in (*arguments, *closure) if issubclass(type(value), Coroutine)]
+            if wrapped and is_instrumentation(coroutine):
+                return self.arguments_of(wrapped[0], depth)
+        data, object_attributes = self._read(arguments, depth)
+        return data or object_attributes or self._read(closure, depth)[0]
 
     def _read(self, values: list[Any], depth: int) -> tuple[list[Any], list[Any]]:
+        """Return the non-empty data among some values, and separately the scalar attributes of the objects in them.
+
+        The objects of Python, frameworks and well-known clients are left out.
+        """
         data: list[Any] = []
-        objects: list[Any] = []
+        object_attributes: list[Any] = []
         for value in values:
             content = Content(_PARTS)
-            with suppress(Exception):  # it is too large, or a thread changes it
-                read = content.read(value[:_TEXT] + value[_TEXT:][-_TEXT:] if type(value) is str else value)
-                data += [] if kind_of(value) in LIVE or not (read or read == 0) else [read]
+            with suppress(Exception):  # Skip a value that is too large, or that a thread is changing.
+                json_data = content.read(value[:_TEXT] + value[_TEXT:][-_TEXT:] if type(value) is str else value)
+                data += [] if kind_of(value) in LIVE or not (json_data or json_data == 0) else [json_data]
             for _, live in content.live:
                 if issubclass(type(live), Coroutine) and depth < _DEPTH:
                     data += self.arguments_of(live, depth + 1)
                 elif kind_of(live) == "object" and not self.scope.is_infrastructure(type(live).__module__):
+                    # Release 0.2.0 identified a task differently if it had an object of an installed package.
                     self.scope.note_new_marks(self.scope.is_library(type(live).__module__))
-                    objects += [one for one in attributes_of(live).values() if type(one) in SCALARS]
-        return data, objects
+                    object_attributes += [
+                        attribute for attribute in attributes_of(live).values() if type(attribute) in SCALARS
+                    ]
+        return data, object_attributes
 
 
 lineage: ContextVar[Lineage | None] = ContextVar("osprotocol_lineage", default=None)
+"""The lineage of the current task; None outside `ctx.host`."""
 
 
 class _TaskFactory:
-    """Sets the lineage of new tasks, and leaves their creation to the previous factory.
+    """An asyncio task factory that sets the lineage of new hosted tasks, and lets the previous factory create them.
 
     Hosted tasks never begin eagerly, so that they call their operations in the same order in every worker.
+
+    Attributes:
+        previous: the factory that the loop had before; None for asyncio's default.
+        users: how many blocks of `tracing_tasks` are open on the loop.
     """
 
     def __init__(self, previous: Any) -> None:
@@ -121,22 +149,25 @@ class _TaskFactory:
         self.users = 0
 
     def __getattr__(self, name: str) -> Any:
-        # anyio bypasses a factory that has the code of the eager one.
+        # Forward attributes to the previous factory, except in hosted code. anyio bypasses a factory whose `__code__`
+        # is that of the eager factory, so there the lookup must fail.
         return getattr(None if is_hosted() else self.previous, name)
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
         hosted, parent = hosted_code.get(), lineage.get()
         if hosted is None or parent is None or not isinstance(running.get(), OwnCode):
             return self._task(loop, coroutine, options)
-        is_users = _is_users_task(parent.scope, callers())
-        task = self._child(parent, loop, coroutine, options) if is_users else self._task(loop, coroutine, options)
+        is_user_task = _is_users_task(parent.scope, callers())
+        task = self._child(parent, loop, coroutine, options) if is_user_task else self._task(loop, coroutine, options)
         hosted.tasks.add(task)
         return task
 
     def _child(self, parent: Lineage, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:
+        """Create a task with a new lineage, as a child of `parent`."""
         child = parent.child(coroutine)
+        # A task with an explicit context does not copy the current one, so the lineage is set in both.
         if options.get("context") is not None:
-            with suppress(RuntimeError):  # it is the current one
+            with suppress(RuntimeError):  # Entering a context fails if it is already the current one.
                 options["context"].run(lineage.set, child)
         token = lineage.set(child)
         try:
@@ -145,26 +176,30 @@ class _TaskFactory:
             lineage.reset(token)
 
     def _task(self, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:
+        """Create a task as the loop would without this factory, but never an eager one in hosted code."""
         if self.previous is None or (is_hosted() and is_eager(loop)):
             return asyncio.Task(coroutine, loop=loop, **options)
         return self.previous(loop, coroutine, **options)
 
 
 def is_hosted() -> bool:
-    """Whether code runs here that a workflow gave to ``ctx.host``, and that is no step."""
+    """Return whether the caller is code that a workflow has passed to `ctx.host`, and is not inside a step."""
     return hosted_code.get() is not None and isinstance(running.get(), OwnCode)
 
 
 def _is_users_task(scope: Scope, stack: Iterable[StackEntry]) -> bool:
-    """Return whether the user's code creates a task, and tell the watchers if a framework does.
+    """Guess from the stack whether the user's code is creating a task, and notify the watchers if a framework is.
 
-    The nearest coroutine decides, unless it has called a framework. Other functions may only wrap `create_task`.
+    The stack is read from the innermost frame outward, skipping the standard library and `_CREATING`. A frame of a
+    known framework means no, and any other coroutine means yes. Plain functions do not decide, because they may only
+    wrap `create_task`. So ``asyncio.gather(...)`` in the user's coroutine creates the user's tasks, but ``agent.run()``
+    does not.
     """
     has_library = False
     for caller in stack:
         module = caller.module
         if module == __name__ or (module, caller.function) == ("asyncio.events", "_run"):
-            break  # a callback of the loop
+            break  # The creator is a callback of the event loop, and not a coroutine.
         package = package_of(module)
         has_library |= package in INSTRUMENTATION or (package not in _CREATING and scope.is_library(module))
         if package == scope.package or not (package in _CREATING or package in sys.stdlib_module_names):
@@ -173,6 +208,7 @@ def _is_users_task(scope: Scope, stack: Iterable[StackEntry]) -> bool:
                     watcher(module)
                 break
             if caller.is_async:
+                # Release 0.2.0 identified a task differently if a library was among its creators.
                 scope.note_new_marks(has_library)
                 return True
     return False
@@ -180,14 +216,15 @@ def _is_users_task(scope: Scope, stack: Iterable[StackEntry]) -> bool:
 
 @contextmanager
 def tracing_tasks(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
-    """Set the lineage of a loop's new tasks during this block."""
-    known: Any = loop.get_task_factory()
-    factory = known if isinstance(known, _TaskFactory) else _TaskFactory(known)
+    """Install the task factory on a loop for the duration of the block. Blocks may overlap."""
+    current: Any = loop.get_task_factory()
+    factory = current if isinstance(current, _TaskFactory) else _TaskFactory(current)
     loop.set_task_factory(factory)
     factory.users += 1
     try:
         yield
     finally:
         factory.users -= 1
+        # If someone else has installed a factory meanwhile, leave theirs in place.
         if not factory.users and factory is loop.get_task_factory():
             loop.set_task_factory(factory.previous)

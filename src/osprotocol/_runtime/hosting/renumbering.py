@@ -1,7 +1,13 @@
-"""Lets a hosted operation keep its record after a safe edit, such as another duration, text or default field.
+"""Lets an operation in `ctx.host` keep its record after a safe edit of its arguments.
 
-Its position derives from its arguments, so the edit moves it. Once no other call can claim the record, the two
-positions are swapped, and a marker keeps that for later passes. The call is then checked like any other.
+A hosted position derives from the call's arguments, so even a harmless edit moves the call: ``ctx.sleep(60)`` that
+becomes ``ctx.sleep(90)``, a reworded question, or a new field with a default. The replay then has an unclaimed record
+at one position, and a new call waiting at another. Once no other call can claim the record, `renumber` swaps the two
+positions, and a `Swap` marker in the journal repeats that in later passes. The call then starts over, and is compared
+with the record like any other.
+
+If no call fits, the run stops with a mismatch. A wrong swap would give a call the outcome of another, so ambiguous
+cases are left to that mismatch too.
 """
 
 from __future__ import annotations
@@ -17,49 +23,66 @@ from osprotocol._runtime.stored.markers import Swap
 
 
 class Renumbered(BaseException):
-    """Restarts a hosted operation, which has done nothing yet, at the position of its record."""
+    """Raised in a hosted operation that has done nothing yet, to restart it at the position of its record."""
 
 
 class Swaps:
-    """The swapped positions of one `ctx.host`."""
+    """The swapped positions of one `ctx.host`.
+
+    A *derived* position is the one that a call's arguments lead to, and a *current* one is where the swaps have put it.
+
+    Args:
+        stored: the run's `Swap` markers, each with its position.
+        host: the position of the `ctx.host`.
+    """
 
     def __init__(self, stored: list[tuple[str, Swap]], host: str) -> None:
         self._current_by_derived: dict[str, str] = {}
         self._derived_by_current: dict[str, str] = {}
         self._count = 0
-        own = ((swap.number, swap.other, position) for position, swap in stored if group_of(position) == host)
-        for _, other, position in sorted(own):
+        host_swaps = ((swap.number, swap.other, position) for position, swap in stored if group_of(position) == host)
+        for _, other, position in sorted(host_swaps):
             self._swap(other, position)
 
     def prefix_for(self, prefix: str) -> str:
-        """Return the prefix of the operation whose arguments give it this one."""
+        """Return the prefix to use for an operation whose arguments lead to this prefix."""
+        # A hosted operation is the first in its branch, so its position is the prefix followed by "1".
         return self._current_by_derived.get(f"{prefix}1", f"{prefix}1")[:-1]
 
-    def add(self, attempt: Attempt, one: str, other: str) -> None:
-        """Swap two positions, for good."""
-        attempt.journal.mark(other, Swap(self._count, one))
-        self._swap(one, other)
+    def add(self, attempt: Attempt, position: str, other: str) -> None:
+        """Swap two positions, and record that in the journal for later passes."""
+        attempt.journal.mark(other, Swap(self._count, position))
+        self._swap(position, other)
 
-    def _swap(self, one: str, other: str) -> None:
-        first, second = (self._derived_by_current.get(at, at) for at in (one, other))
-        self._current_by_derived |= {first: other, second: one}
-        self._derived_by_current |= {other: first, one: second}
+    def _swap(self, position: str, other: str) -> None:
+        """Exchange two current positions, either of which may have been swapped before."""
+        first, second = (self._derived_by_current.get(current, current) for current in (position, other))
+        self._current_by_derived |= {first: other, second: position}
+        self._derived_by_current |= {other: first, position: second}
         self._count += 1
 
 
 def renumber(attempt: Attempt, swaps: Swaps, missing: Recorded) -> bool:
-    """Give an unclaimed record to the edited call in the same `ctx.host`. Return whether there is one."""
+    """Give an unclaimed record to a waiting call in the same `ctx.host` that is an edit of it.
+
+    Returns whether there was such a call.
+    """
     history, new_calls, host = attempt.history, attempt.matcher.new_calls, group_of(missing.position)
+    # Another worker still has the code that wrote the record, and can continue the run without a swap.
     if missing.code in attempt.codes_elsewhere() - {attempt.claim.workflow.code}:
         return False
-    calls = {one: call for one in attempt.scheduler.branches.values() if (call := new_calls.get(one.position))}
+    call_by_branch = {
+        branch: call for branch in attempt.scheduler.branches.values() if (call := new_calls.get(branch.position))
+    }
     is_answered = missing.completed is None and history.closed_as(missing) is not None
-    if is_answered and any(call.kind in ("step", "child") for call in calls.values()):
-        return False  # it may be what the answer was to decide
-    for branch, call in calls.items():
+    if is_answered and any(call.kind in ("step", "child") for call in call_by_branch.values()):
+        # The record is a request with an unread answer, which may have been meant to decide about that new step.
+        return False
+    for branch, call in call_by_branch.items():
         if group_of(branch.position) == host and branch.wait is not None and is_edit_of(call, missing):
-            if call.ignores_changes(missing) and _have_other(calls.values(), call, missing):
-                continue  # only what is ignored tells them apart
+            if call.ignores_changes(missing) and _have_other(call_by_branch.values(), call, missing):
+                # Several calls differ only in ignored arguments, so it is unknown which of them the record belongs to.
+                continue
             swaps.add(attempt, branch.position, missing.position)
             del new_calls[branch.position]
             branch.move_to(missing.position)
@@ -69,4 +92,5 @@ def renumber(attempt: Attempt, swaps: Swaps, missing: Recorded) -> bool:
 
 
 def _have_other(calls: Iterable[OperationCall], call: OperationCall, missing: Recorded) -> bool:
-    return any(one.digest != call.digest and is_edit_of(one, missing) for one in calls)
+    """Return whether a call with another digest than `call` could also be an edit of the `missing` record."""
+    return any(other.digest != call.digest and is_edit_of(other, missing) for other in calls)

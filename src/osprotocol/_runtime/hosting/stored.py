@@ -1,4 +1,12 @@
-"""What the history says about positions in `ctx.host`. It is indexed once for all hosts of an attempt."""
+"""Indexes what earlier passes have stored about the positions inside `ctx.host`.
+
+`numbering.py` asks these questions for every hosted operation, and a run may call `ctx.host` many times. So the history
+is indexed once for the whole attempt, on first use.
+
+An `IdenticalCall` holds the label that tells a hosted call from identical ones, and normally travels in the record of a
+step. A *job* is a nested `ctx.host` or an agent's run, whose label must be stored before it has any step, so it gets a
+marker of its own.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +23,11 @@ from osprotocol._runtime.subjects import IdenticalCallIndex, index_identical_cal
 
 
 class Stored:
-    """What earlier passes have stored.
+    """The index of one attempt, which `attempt.local` creates. Call `read` before anything else.
 
     Attributes:
-        jobs: the twins of the jobs that they began.
-        swaps: their swaps, each with its position.
+        jobs: the `IdenticalCall` of each job that an earlier pass has begun, by kind and label.
+        swaps: the markers of `renumbering.py`, each with its position.
     """
 
     _history: History
@@ -30,7 +38,7 @@ class Stored:
         self._is_read = False
 
     def read(self, history: History) -> Stored:
-        """Read the markers, unless another host has."""
+        """Read the history's markers unless that was already done, and return this object."""
         if not self._is_read:
             self._is_read = True
             self._history = history
@@ -39,7 +47,10 @@ class Stored:
         return self
 
     def keep_job(self, attempt: Attempt, host: str, identical_call: IdenticalCall) -> None:
-        """Store the twin of a new job before its first effect. The idempotency keys of its steps depend on it."""
+        """Record a job's label in a marker at the position `host`, unless the journal already has it.
+
+        This must precede the job's first effect, because the idempotency keys of its steps depend on the label.
+        """
         if not (_has(self._history.identical_calls, identical_call) or _has(self.jobs, identical_call)):
             attempt.write_buffer.require_format(SAFE_RECOVERY)
             attempt.journal.mark(host, HostedJob(identical_call))
@@ -49,16 +60,17 @@ class Stored:
         return prefix.removesuffix(".") in self._branches
 
     def keeps(self, identical_call: IdenticalCall) -> bool:
-        """Return whether a record that still has its position carries a twin."""
+        """Return whether a call is stored in a record that still has its position, so that a replay must repeat it."""
         return _has(self._kept_identical_calls, identical_call)
 
     @cached_property
     def old_hosts(self) -> dict[str, bool]:
-        """See `old_journals.old_hosts`."""
+        """Whether release 0.1 has recorded a step in it, for each outermost `ctx.host` with steps, by position."""
         return old_journals.old_hosts(self._history)
 
     @cached_property
     def _branches(self) -> dict[str, int]:
+        """The branches that have records, including those that a retry has set aside. Only the keys are used."""
         leftovers = (*self._history.reusable, *self._history.undone)
         return furthest([*self._history.recorded, *(record.position for record in leftovers)])
 
@@ -71,4 +83,5 @@ class Stored:
 
 
 def _has(index: IdenticalCallIndex, identical_call: IdenticalCall) -> bool:
+    """Return whether an index has a call of the same kind and label."""
     return identical_call.label in index.get(identical_call.kind, ())

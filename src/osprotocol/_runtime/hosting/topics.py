@@ -1,4 +1,14 @@
-"""What an agent is about, such as its prompt. A retry reuses the outcome of its steps only for the same topic."""
+"""Computes what an agent is working on, so that a retry reuses its steps only for the same work.
+
+A request to a model is identified without its prompt, because the prompt may contain the time. A retry that runs the
+agent with another prompt must still not get the old answers. So an adapter declares the *content* of an operation, such
+as the prompt, and two things derive from it. The `Subject` tells identical calls apart in a replay. The `Topic` also
+covers the content of the enclosing agents, and becomes part of the fingerprint of each step.
+
+A topic omits dates and times, so "report for May 1" and "report for May 2" have the same one. Such a topic begins with
+`BLURRED`, and a retry asks a person before it reuses the outcome at another position. A topic that changes needlessly
+makes a retry execute the agent's steps again.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +23,13 @@ from osprotocol._values.inspection.kinds import attributes_of, kind_of
 
 
 class Topic(NamedTuple):
-    """A digest of data, and the one that release 0.2.0 made of it, which depends on how its frames are stored."""
+    """A digest of the content of an operation and of the agents around it.
+
+    Attributes:
+        portable: the digest that is recorded.
+        released: the digest that release 0.2.0 computed, to match its records. It differs for values such as data
+            frames, where it depends on the version of a library.
+    """
 
     portable: str = ""
     released: str = ""
@@ -21,24 +37,30 @@ class Topic(NamedTuple):
 
 _NO_TOPIC = Topic()
 current_topic: ContextVar[Topic] = ContextVar("osprotocol_topic", default=_NO_TOPIC)
-"""The topic of the agent that runs here."""
+"""The topic of the agent that runs in this context; empty outside agents."""
 
 
 class _Seen(NamedTuple):
-    """A shared object with its first digest."""
+    """A shared object, and its digest when an agent first received it."""
 
-    shared: Any  # held, so that its id is not reused
+    shared: Any  # Kept alive, so that no other object can get its id.
     digest: str | Topic
 
 
 class FirstSeen:
-    """What shared objects held when an agent first received them in this pass."""
+    """The digests of shared objects, such as an agent's ``deps``, as an agent first received them in this pass.
+
+    Tools change such an object, and those changes must not alter the topics of later agents.
+    """
 
     def __init__(self) -> None:
         self._by_id: dict[int, _Seen] = {}
 
     def digest_of(self, shared: Any) -> str | Topic:
-        """Return the first digest of an object. It must become an item of a content, and not lie any deeper."""
+        """Return an object's first digest, without dates and times; a `Topic` if release 0.2.0 had another digest.
+
+        Put the result directly into a list that is the content. `_subjects` does not look for a `Topic` any deeper.
+        """
         if id(shared) not in self._by_id:
             portable, released = _subjects(attributes_of(shared) if kind_of(shared) == "object" else shared)
             topic = Topic(portable.timeless, released.timeless)
@@ -47,7 +69,10 @@ class FirstSeen:
 
 
 def subject_and_topic(content: Any) -> tuple[Subject, Topic]:
-    """Return the subject of an operation about some content, and the current topic narrowed to that content."""
+    """Return the subject of an operation with this content, and the current topic extended by that content.
+
+    The subject is that of release 0.2.0 if the journal already has it in that form.
+    """
     portable, released = _subjects(content)
     is_from_release = portable != released and _is_in_journal(released)
     outer = current_topic.get()
@@ -56,7 +81,7 @@ def subject_and_topic(content: Any) -> tuple[Subject, Topic]:
 
 
 def _subjects(content: Any) -> tuple[Subject, Subject]:
-    """Return the portable subject of some content, and that of release 0.2.0."""
+    """Return the subject of some content, and the subject that release 0.2.0 computed for it."""
     portable = released = content
     if type(content) is list and Topic in map(type, content):
         portable = [item.portable if type(item) is Topic else item for item in content]
@@ -68,6 +93,7 @@ def _subjects(content: Any) -> tuple[Subject, Subject]:
 
 
 def _is_in_journal(subject: Subject) -> bool:
+    """Return whether any hosted call in the current attempt's history has this subject, apart from dates and times."""
     attempt = executing_attempt.get()
     if attempt is None:
         return False
@@ -79,6 +105,7 @@ def _is_in_journal(subject: Subject) -> bool:
 
 
 def _narrowed(topic: str, subject: Subject) -> str:
+    """Return the digest of an enclosing topic together with a subject. It is marked if either one omits times."""
     digest = short_digest(f"{topic} {subject.timeless}".encode())
     omits_times = subject.exact != subject.timeless or topic.startswith(BLURRED)
     return BLURRED + digest if omits_times else digest
