@@ -1,7 +1,17 @@
-"""`ctx.host`: runs code, such as an agent framework, that creates its own tasks and uses the context in them.
+"""Runs the code of a `ctx.host`, such as an agent framework, which creates its own asyncio tasks.
 
-Such tasks run in any order, so a replay cannot identify their operations by sequence. Instead, each operation gets a
-branch of its own, whose number `numbering.py` derives from the call.
+The runtime normally drives every coroutine of a workflow itself, and counts operations to get their positions. It can
+do neither for *hosted* tasks, which run in any order. So each operation that such a task awaits runs in a branch of its
+own, at a position that `numbering.py` derives from the call, and the task waits on a future for the outcome.
+
+An operation is *withdrawn* if its caller stops waiting for it, as after an ``asyncio.timeout``. The runtime then stops
+it.
+
+The runtime also cannot see whether hosted tasks are about to call something, which it must know before it parks the run
+or reports a record as unclaimed. So it guesses: the code is *idle* if it waits for an operation, and has called none
+for a short time and several iterations of the event loop. For example, a task may be in ``asyncio.sleep(5)`` while
+another waits for an approval. The code then counts as idle, and the run may be parked before the sleep ends. In a
+replay, where a wrong guess would report a mismatch, such a task gets up to `_REPLAY_TIMEOUT_S`.
 """
 
 from __future__ import annotations
@@ -42,12 +52,17 @@ from osprotocol.errors import ChildFailedError, EngineClosedError, StepFailedErr
 from osprotocol.workflow import running
 
 _QUIET_S = 0.01
+"""How long the code must have been without activity before it can count as idle."""
 _REPLAY_TIMEOUT_S = 60.0
-"""How long the code may do something else before it calls the operation that is next in the journal."""
+"""How long replayed code may do something else before it calls the operation that is next in the journal."""
 _GRACE_S = 5.0
+"""How long to wait for the code to end after each cancel, when the run leaves this worker."""
 _SIGNALS = 3
+"""How many of those cancels are sent before the code is left running."""
 _REJECTIONS = 64
+"""After this many operations were rejected with `CancelledError`, the code is assumed to swallow that error."""
 _PAUSE_S = 0.1
+"""The delay before each further rejection, and between the idle checks of a replay."""
 _SKIPPED_CLEANUP = (
     "the code in ctx.host ended before one of its tasks, so the rest of that task's cleanup is skipped; check what it "
     "has left behind, and wait for all tasks: pass return_exceptions=True to asyncio.gather, then raise the errors "
@@ -56,36 +71,62 @@ _SKIPPED_CLEANUP = (
 
 
 hosting = cast("ContextVar[Hosted | None]", hosted_code)
+"""The `Hosted` whose code runs in this task, if any. It is `hosted_code` with a more exact type."""
 operation_branches: ContextVar[list[Branch] | None] = ContextVar("osprotocol_operation_branches", default=None)
-"""Collects the branches of the operations that are called in this context, except as the cleanup of a cancel."""
+"""A list to which each operation that is called in this context adds its branch, for `ParallelCalls`. The operations of
+a task that is being cancelled are left out."""
 
 
 class IdleChecks(set["Hosted"]):
-    """The hosted code of an attempt that has a pending check of whether it is idle."""
+    """The `Hosted` objects of an attempt that have an idle check scheduled. The test tools wait until it is empty."""
 
 
 def recent_snapshots() -> dict[str, Snapshot]:
-    """Return the `Hosted.snapshots` of the code that runs here. Other code keeps none."""
+    """Return the `Hosted.snapshots` of the current `ctx.host`; outside one, an empty dict that is not kept."""
     hosted = hosting.get()
     return {} if hosted is None else hosted.snapshots
 
 
 class _StopCause(NamedTuple):
-    """Why a group has stopped the branch that waits for hosted code."""
+    """Why a group has stopped the branch that waits for hosted code.
+
+    Attributes:
+        has_lost_race: whether another branch has won a race.
+        chapter_end: the signal with which another branch has ended the chapter, if one has.
+    """
 
     has_lost_race: bool
     chapter_end: ChapterEnded | None
 
 
 class Hosted:
-    """The code of one `ctx.host`, and the operations that it has called.
+    """One call of `ctx.host`: the code's tasks, and the operations that they have called.
 
     Attributes:
-        attempt: whose code called `ctx.host`.
-        numbering: assigns positions to its operations.
-        tasks: those of its code, outside of steps.
-        may_continue: during a replay, its code may call another operation without getting an outcome first.
-        snapshots: the newest one of each object that its steps share, by name.
+        attempt: the attempt whose code called `ctx.host`.
+        numbering: assigns positions to the operations.
+        tasks: the code's asyncio tasks, except those inside steps.
+        may_continue: whether replayed code may still call an operation without getting an outcome first.
+        is_over: whether `ctx.host` has returned or raised. Tasks that outlive it can call no operation.
+        snapshots: the newest snapshot of each object that the code's steps share, by name.
+        _branch: the branch that called `ctx.host`.
+        _task: the task that runs the code's coroutine.
+        _wait: what `_branch` waits on until something ends.
+        _open: the branch of each unfinished operation, with the group through which it can be stopped.
+        _withdrawn: the withdrawn operations that have not ended, each with the `Straggler` that later work waits for.
+        _unclaimed: the futures of replayed operations that were withdrawn in an earlier pass. They get no result.
+        _callers: the tasks that are waiting for an operation.
+        _exposed: futures for the end of each running step whose early parts, such as tokens, the code has seen.
+        _has_code_ended: whether `_task` has ended, and no cleanup of other tasks is awaited.
+        _has_seen_cancel: whether `_task` was cancelled before it had ended.
+        _chapter_end: the signal with which one of the operations has ended the chapter.
+        _stop: why `_branch` was stopped; None unless it was, and may run its cleanup.
+        _rejections: how many operations were rejected because the code should have ended.
+        _outer: the `ctx.host` around this one, if any.
+        _activity_count, _active_at: the number of calls of `note_activity`, and the time of the last one.
+        _end_activity: ends the attempt's busy state; None while the code is idle.
+        _timer: the next idle check.
+        _awaits_replay: whether that check is one of the slow ones of a replay, which activity cuts short.
     """
 
     def __init__(self, attempt: Attempt, branch: Branch) -> None:
@@ -108,7 +149,8 @@ class Hosted:
         self._end_activity: Callable[[], None] | None = None
         self._timer: asyncio.Handle | None = None
         self._awaits_replay = self._has_seen_cancel = False
-        self._is_behind = True  # its tasks have yet to begin, or to react to an outcome
+        # Whether the code's tasks have yet to begin, or to react to an outcome; see `catches_up`.
+        self._is_behind = True
         self._chapter_end: ChapterEnded | None = None
         self._stop: _StopCause | None = None
         self._rejections = 0
@@ -119,7 +161,11 @@ class Hosted:
     # ------------------------------------------------------------------ the code
 
     async def execute(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
-        """Run the code, and every operation that it started, to the end."""
+        """Run the code and every operation that it starts to their end, and return the code's result.
+
+        Raises:
+            BranchStopped: a group has stopped the calling branch, whatever the code did after its cancel.
+        """
         load_watchers(self.claim.warn_once)
         context = contextvars.copy_context()
         context.run(hosting.set, self)
@@ -128,6 +174,7 @@ class Hosted:
         self._task = task = start_task(coroutine, context=context)
         task.add_done_callback(self._wake)
         self.tasks.add(task)
+        # The task factory has counted the new task as one of the enclosing host's.
         if self._outer is not None:
             self._outer.tasks.discard(task)
         self._branch.host(self)
@@ -152,19 +199,26 @@ class Hosted:
                 self.attempt.caller.generated_values.join(self._position)
         if self._stop is not None or isinstance(signal, BranchStopped):
             raise BranchStopped from (None if task.cancelled() else task.exception())
-        if signal is not None and not self._has_seen_cancel:  # the code had ended, so its caller gets the cancel
+        # The cancel came after the code had ended, so the caller of `ctx.host` gets it.
+        if signal is not None and not self._has_seen_cancel:
             raise signal from (None if task.cancelled() else task.exception())
         if self._chapter_end is not None and not task.cancelled() and isinstance(task.exception(), BaseExceptionGroup):
-            raise self._chapter_end  # a task group has wrapped it
+            raise self._chapter_end  # A task group has wrapped the signal in an exception group.
         return task.result()
 
     async def _ended(self, task: asyncio.Task[Any]) -> BaseException | None:
-        """Wait until the code and its operations have ended. Return the signal that ended them, if any."""
+        """Wait until the code and its operations have ended, and pass any cancel or stop on to the code.
+
+        Returns:
+            The last cancel or stop that reached the calling branch meanwhile; None if there was none.
+        """
         attempt, signal = self.attempt, None
         while True:
             is_finished = self._has_code_ended = task.done() and not self._waits_for_cleanup()
             if is_finished and not self._open:
                 return signal
+            # Nobody waits for the remaining operations. But a step that the code has seen parts of must finish, unless
+            # the code was cancelled or stopped.
             if is_finished and (signal is not None or self._stop is not None or not self._exposed):
                 self._withdraw_all()
             self._wait = Wait()
@@ -180,7 +234,10 @@ class Hosted:
                 self._cancel(str(raised))
 
     def _waits_for_cleanup(self) -> bool:
-        """Return whether the run's cancel is still unwinding a task. `asyncio.gather` raises after the first."""
+        """Return whether the run's cancel is still unwinding one of the code's tasks, and arrange to be woken if so.
+
+        The main task may end first, because `asyncio.gather` raises as soon as one of its tasks does.
+        """
         attempt = self.attempt
         if not (self._has_seen_cancel and attempt.cancellation.is_delivered):
             return False
@@ -189,17 +246,21 @@ class Hosted:
         if not unwinding or not attempt.cancellation.lets_others_clean_up():
             return False
         for task in unwinding:
+            # This method runs repeatedly, and the callback must be registered only once.
             task.remove_done_callback(self._on_unwound)
             task.add_done_callback(self._on_unwound)
         return True
 
     def _on_unwound(self, task: asyncio.Task[Any]) -> None:
         if not task.cancelled() and (error := task.exception()) is not None:
-            self.attempt.cancellation.note_error(error)  # nothing awaits the task any more
+            self.attempt.cancellation.note_error(error)  # Nothing awaits the task, so the error would be lost.
         self._wake()
 
     def _report_skipped_cleanup(self) -> None:
-        """Log it once per run. The line goes with the run's records, since a failed commit drops ordinary lines."""
+        """Log, once for each run, that the code ended while one of its tasks was still cleaning up.
+
+        The line is written together with the run's records, because a failed commit drops ordinary log lines.
+        """
         state = self.claim.state
 
         def write(transaction: Transaction) -> None:
@@ -210,23 +271,27 @@ class Hosted:
         if not is_new:
             return
         self._has_skipped_cleanup = True
-        with suppress(EngineClosedError):  # the task may have outlived the client too
+        with suppress(EngineClosedError):  # The task may have outlived the client too.
             self.attempt.write_buffer.transact(write)
 
     def _withdraw_all(self) -> None:
+        """Withdraw all unfinished operations, because the code has ended."""
         if any(is_in_cleanup(application_frames(task)) for task in self._callers if task is not None):
             self._report_skipped_cleanup()
         for branch, group in list(self._open.items()):
             self._withdraw(branch, group)
 
     def _cancel_withdrawn(self) -> None:
-        """No task passes the run's cancel on to withdrawn operations, and it may have closed what they wait for."""
+        """Pass the run's cancel on to the withdrawn operations that are waiting.
+
+        They have no task that would pass it on, and the cancel may have closed what they wait for.
+        """
         for branch in list(self._withdrawn):
             if branch.wait is not None and branch.step is None:
                 self.attempt.scheduler.cancel_branch(branch)
 
     def stop(self) -> None:
-        """Cancel the code, because a group has stopped its branch."""
+        """Cancel the code, because a group has stopped the branch that called `ctx.host`."""
         branch = self._branch
         if branch.may_clean_up:
             self._stop = _StopCause(branch.has_lost, branch.ended_chapter)
@@ -245,19 +310,25 @@ class Hosted:
             self.attempt.barrier.let_cancel_spread()
 
         if self.attempt.cancellation.is_delivered and self.attempt.history.cancel.at is None:
-            cancel()  # its steps may be running
+            cancel()  # A new cancel of the run must not wait, because the code's steps may be running.
         else:
             self.attempt.barrier.let_cancel_spread(cancel)
 
     def catches_up(self) -> bool:
-        """Return whether the code's tasks may not have reached their operations yet, and hold the attempt if so."""
+        """Return whether the code's tasks may not have reached their next operations yet, and give them time if so.
+
+        The attempt is then held for a few iterations of the event loop. The result is True once after each outcome.
+        """
         is_behind, self._is_behind = self._is_behind, False
         if is_behind:
             self.attempt.barrier.let_cancel_spread()
         return is_behind
 
     async def _leave(self, task: asyncio.Task[Any]) -> None:
-        """Cancel the code and wait for it. Code that swallows every cancellation is left running."""
+        """Cancel the code and wait for it, because the run leaves this worker.
+
+        Code that swallows every cancellation is left running, with a warning.
+        """
         for _ in range(_SIGNALS):
             if not task.done():
                 task.cancel("the run no longer runs here")
@@ -265,9 +336,10 @@ class Hosted:
         if not task.done():
             self.attempt.claim.log("warning", "code in ctx.host ignores its cancellation")
         elif not task.cancelled():
-            task.exception()  # retrieve it, or asyncio logs it
+            task.exception()  # Retrieve the exception, or asyncio would log it.
 
     def _wake(self, _: object = None) -> None:
+        """Make `_ended` check again whether everything has ended."""
         wait = self._wait
         if wait is not None and not self.is_over:
             self.attempt.scheduler.resolve(wait)
@@ -275,11 +347,16 @@ class Hosted:
     # ------------------------------------------------------------ its operations
 
     async def perform(self, call: CallSite, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any) -> Any:
-        """Execute an operation for one of the code's tasks, in a branch of its own.
+        """Execute an operation for one of the code's tasks in a branch of its own, and return its result.
+
+        Args:
+            call: the name of the operation, such as ``ctx.step``, and where it was called.
+            body: implements the operation. It is called with the attempt, the new branch and the arguments.
+            arguments: the arguments of the operation.
 
         Raises:
-            CancelledError: the run no longer runs here.
-            WrongTaskError: a step has called it.
+            CancelledError: the `ctx.host` has ended or was stopped, or the run has left this worker.
+            WrongTaskError: the operation was called inside a step.
         """
         attempt, is_request = self.attempt, call[0].startswith("ctx.wait_for")
         if self._rejections >= _REJECTIONS:
@@ -289,7 +366,8 @@ class Hosted:
             raise Unwind
         try:
             if self._exposed and subject_of_next.get() is None and not isinstance(running.get(), RunningStep):
-                await self.wait_for_exposed()  # the caller is not the framework, but the code that reads its stream
+                # The caller has declared no subject, so it is not the framework but the code that reads its stream.
+                await self.wait_for_exposed()
             self._check_caller(call)
             prefix, identical_call = self.numbering.prefix_of(call[0], arguments)
             prefix = self._swaps.prefix_for(prefix)
@@ -301,8 +379,9 @@ class Hosted:
         # The task is created here, so that a step sees the context variables of its caller.
         branch = attempt.spawn(self._execute_operation(call, body, arguments, outcome), prefix, self._branch, group)
         caller = self.numbering.caller
-        carried = tuple(caller.unstored)
-        branch.add_identical_calls(carried if identical_call is None else (*carried, identical_call))
+        # The records of this operation also store the labels of the task's earlier operations that have no record.
+        unstored_calls = tuple(caller.unstored)
+        branch.add_identical_calls(unstored_calls if identical_call is None else (*unstored_calls, identical_call))
         self._open[branch] = group
         attempt.cursor.claim(f"{prefix}1")
         self._callers.add(task := asyncio.current_task())
@@ -311,15 +390,19 @@ class Hosted:
         self.note_activity()
         try:
             value = await outcome
-            for one in carried if call[0] == "ctx.step" else ():
-                if one in caller.unstored:
-                    caller.unstored.remove(one)
+            # Only a step is sure to have stored those labels.
+            for stored_call in unstored_calls if call[0] == "ctx.step" else ():
+                if stored_call in caller.unstored:
+                    caller.unstored.remove(stored_call)
             return value
         except asyncio.CancelledError:
             if attempt.claim.is_over and task is not None and not task.cancelling():
-                task.cancel()  # otherwise a framework mistakes it for an error of the code that it called
+                # The task itself was not cancelled, so a framework would take this for an error of the code that it
+                # called.
+                task.cancel()
                 await asyncio.sleep(0)
             elif branch not in self._open and is_request and not attempt.cancellation.is_delivered:
+                # The request has ended, but its caller was cancelled before it could read the answer.
                 with suppress(Unwind):
                     account_for_unread(attempt.journal, branch.position, attempt.stop_for_mismatch)
             raise
@@ -332,9 +415,10 @@ class Hosted:
             self.note_activity()
 
     def expose(self, ended: asyncio.Future[None]) -> None:
-        """Note that the code gets parts, such as tokens, of a step that has not `ended`.
+        """Note that the code is getting early parts of a step, such as tokens. `ended` resolves when the step ends.
 
-        A replay has them only from the step's record, so the code's own next operation and its end wait for that step.
+        A replay has those parts only if the step has a record. So the code's next operation of its own, and the end of
+        the `ctx.host`, wait for that step.
         """
         self._exposed.add(ended)
         ended.add_done_callback(self._exposed.discard)
@@ -343,7 +427,7 @@ class Hosted:
             self._outer.expose(ended)
 
     async def wait_for_exposed(self) -> None:
-        """Wait for the steps of which the code has seen parts."""
+        """Wait until the steps have ended whose early parts the code has seen."""
         if self._exposed:
             await asyncio.wait(self._exposed)
 
@@ -354,6 +438,7 @@ class Hosted:
         arguments: Any,
         outcome: asyncio.Future[Any],
     ) -> None:
+        """Run an operation in its branch, and pass its result or error to the calling task through `outcome`."""
         attempt = self.attempt
         branch = attempt.scheduler.branch_here()
         assert branch is not None
@@ -365,6 +450,7 @@ class Hosted:
                 discard(arguments)
                 raise
             while True:
+                # `renumbering.py` may move the branch to the position of a record. The operation then starts over.
                 with suppress(Renumbered):
                     value = await body(attempt, branch, *arguments)
                     break
@@ -380,7 +466,9 @@ class Hosted:
             if outcome.done():
                 pass
             elif isinstance(error, StepFailedError | ChildFailedError) and error.error_type == Withdrawn.__name__:
-                self._unclaimed.add(outcome)  # its caller withdrew it in an earlier pass, and will do so again
+                # The caller withdrew the operation in an earlier pass, and never saw this error. It keeps waiting, so
+                # that it withdraws the operation again.
+                self._unclaimed.add(outcome)
             else:
                 outcome.set_exception(error)
                 self._is_behind = True
@@ -392,12 +480,13 @@ class Hosted:
             self._wake()
 
     def _withdraw(self, branch: Branch, group: BranchGroup) -> None:
-        """Stop an operation that is no longer awaited. It is signalled only once: its cleanup may take a while."""
+        """Stop an operation that no task waits for. It is signalled only once, because its cleanup may take a while."""
         attempt = self.attempt
         if attempt.claim.is_over or branch in self._withdrawn or branch not in self._open:
             return
         if attempt.cancellation.is_delivered and not branch.is_suspended:
-            attempt.worker.loop.call_soon(self._withdraw, branch, group)  # a cancel is raised where it waits next
+            # A cancel is raised where the branch waits, so try again until it does.
+            attempt.worker.loop.call_soon(self._withdraw, branch, group)
             return
         self._withdrawn[branch] = attempt.cancellation.add_hosted(f"{branch.prefix}1")
         if attempt.cancellation.is_delivered:
@@ -422,13 +511,15 @@ class Hosted:
         return renumber(self.attempt, self._swaps, missing)
 
     def _check_caller(self, call: CallSite) -> None:
-        here = running.get()
-        if isinstance(here, RunningStep):
-            raise WrongTaskError(call[0], location_of(call), here.name)
+        """Raise as `perform` describes if the current task may not call an operation."""
+        running_code = running.get()
+        if isinstance(running_code, RunningStep):
+            raise WrongTaskError(call[0], location_of(call), running_code.name)
         if self.is_over or self.attempt.claim.is_over or self._branch.is_stopped:
             self._rejections += 1
             is_cleaning_up = isinstance(sys.exception(), asyncio.CancelledError)
-            if self._has_code_ended and is_cleaning_up:  # and not because the run is parked
+            # Parking also cancels tasks, but skips no cleanup, so the code must have ended by itself.
+            if self._has_code_ended and is_cleaning_up:
                 self._report_skipped_cleanup()
             raise asyncio.CancelledError("the run no longer runs here")
 
@@ -457,16 +548,27 @@ class Hosted:
         self._timer = self.attempt.worker.loop.call_later(after_s, self._check_idle, activity_count, rounds)
 
     def _disarm(self) -> None:
+        """Cancel the scheduled idle check, if there is one."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer, self._awaits_replay = None, False
             self.attempt.local(IdleChecks).remove(self)
 
     def _check_idle(self, activity_count: int, rounds: int) -> None:
+        """Mark the code as idle if nothing has happened for long enough, and otherwise schedule the next check.
+
+        During a replay, the attempt stays busy, and only `may_continue` is updated.
+
+        Args:
+            activity_count: `_activity_count` when the quiet time began.
+            rounds: how many iterations of the event loop have passed since `_QUIET_S` ended. Time alone proves nothing,
+                because a busy loop may not have run the code's tasks.
+        """
         attempt = self.attempt
         self._disarm()
         if attempt.claim.is_over or not self._open or self._unclaimed:
-            return  # the code is busy outside the context; its next operation schedules another check
+            # The code is busy with something other than an operation. Its next activity schedules another check.
+            return
         if activity_count != self._activity_count:
             self._schedule_check(_QUIET_S, self._activity_count, 0)
         elif rounds < QUIET_ROUNDS:
@@ -486,19 +588,25 @@ class Hosted:
             self._end_activity = None
 
     def _is_blocked(self) -> bool:
-        """Return whether nothing but the outcome of an operation can move the code."""
+        """Guess whether nothing but the outcome of an operation can make the replayed code continue.
+
+        That is so if each task waits for an operation or for other tasks. A wrong True reports a mismatch although the
+        code would still make the recorded call. A wrong False delays the report by `_REPLAY_TIMEOUT_S`.
+        """
         history, branches = self.attempt.history, self.attempt.scheduler.branches
         records = [history.recorded.get(branch.position) for branch in self._open if branch.hosted is None]
-        for one in records:  # an asyncio timer may have ended such a wait in an earlier pass, and will do so again
-            if one is not None and one.completed is None:
-                is_withdrawn = history.closed_as(one) == "cancelled"
-                if is_withdrawn or (one.kind != "request" and None not in records):
+        # An operation without a recorded outcome may have been ended by an asyncio timer, which will fire again.
+        for record in records:
+            if record is not None and record.completed is None:
+                is_withdrawn = history.closed_as(record) == "cancelled"
+                if is_withdrawn or (record.kind != "request" and None not in records):
                     return False
         others = (task for task in self.tasks if task not in self._callers and task not in branches)
         return all(task.done() or awaits_other_tasks(task) for task in others)
 
 
 def _collect(branch: Branch, caller: asyncio.Task[Any] | None) -> None:
+    """Add an operation's branch to `operation_branches`, unless the calling task is cleaning up after a cancel."""
     collected = operation_branches.get()
     is_cleanup = caller is not None and caller.cancelling() > 0
     if collected is not None and not is_cleanup:
@@ -506,5 +614,8 @@ def _collect(branch: Branch, caller: asyncio.Task[Any] | None) -> None:
 
 
 async def host(attempt: Attempt, branch: Branch, coroutine: Coroutine[Any, Any, Any], key: str | None) -> Any:
-    """Run code that creates its own tasks, at the next position of a branch."""
+    """Run code that creates its own tasks, at the next position of a branch.
+
+    `key` is not used here. It identifies a nested `ctx.host` in `numbering.py`, which reads the call's arguments.
+    """
     return await Hosted(attempt, branch).execute(coroutine)

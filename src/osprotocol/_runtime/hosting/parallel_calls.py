@@ -1,7 +1,13 @@
-"""`ParallelCalls`: holds a tool's error back until the steps of the other tool calls in its turn have ended.
+"""Holds back a tool's error until the running steps of the other tool calls in its turn have ended.
 
-A framework cancels those calls as soon as it gets the error. That would cut their steps off, and a retry would repeat
-them. As in `ctx.gather`, running steps finish, and nothing new starts.
+A model may ask for several tools at once, and a framework cancels the others as soon as one raises. If ``search`` fails
+while ``charge`` is running, ``charge`` would be cut off, and a retry would repeat it. So, as in `ctx.gather`, running
+steps finish and nothing new starts. That wait is called a *hold*. The failed call's record stores which steps the hold
+waited for, so that a replay shows the code the same results in the same order.
+
+*Middleware* is the code of the framework or the user that wraps a tool call. The runtime cannot see when it has passed
+a result on, or when the framework has cancelled the other calls, so it polls for both, for a limited time. If
+middleware takes longer, the error is raised anyway, and the framework may not see the other call's result.
 """
 
 from __future__ import annotations
@@ -20,31 +26,33 @@ from osprotocol._runtime.hosting.hosted import Hosted, hosting, operation_branch
 T = TypeVar("T")
 
 _HELD = "held"
-"""The field in which the record of a failed call has its `_Hold`."""
+"""The field of a failed tool call's record that stores its `_Hold`."""
 _POLL_S = 0.05
-"""How often a hold looks at its steps. Nothing wakes it when a step's outcome is kept back by a pause."""
+"""How often a hold checks its steps. It must poll, because nothing wakes it when a pause keeps an outcome back."""
 _MIDDLEWARE_CHECK_S = 0.002
 _MIDDLEWARE_CHECKS = 1_000
+"""How many times a hold checks on middleware, `_MIDDLEWARE_CHECK_S` apart, before it stops waiting."""
 _CANCEL_CHECK_S = 0.01
 _CANCEL_CHECKS = 100
-"""If the framework has not cancelled the other calls after these checks, it has handled the error, and they go on."""
+"""If the framework has not cancelled the other calls after this many checks, `_CANCEL_CHECK_S` apart, it has handled
+the error, and those calls may continue."""
 
 
 class StoredCall(Protocol):
-    """The record of a tool call."""
+    """The record that an adapter keeps for a tool call. Its `fields` survive into later passes."""
 
     fields: dict[str, Any]
 
     def update(self, **fields: Any) -> None:
-        """Store fields."""
+        """Store these fields in the record."""
 
 
 class _Hold(NamedTuple):
-    """What an error has waited for. A replay waits for the same, so that the code sees the same results.
+    """What an error has waited for, so that a replay can wait for the same. It is stored by its field names.
 
     Attributes:
         steps: the positions of the steps.
-        was_cancelled: a cancel or a timeout ended the wait, so the error was never raised.
+        was_cancelled: whether a cancel or a timeout ended the wait, so that the error was never raised.
     """
 
     steps: list[str]
@@ -52,11 +60,14 @@ class _Hold(NamedTuple):
 
 
 class _Wakeups(set["asyncio.Future[None]"]):
-    """What the held errors of an attempt wait on."""
+    """The futures that the holds of an attempt are waiting on. Resolving one makes its hold check again."""
 
 
 def wake_held_errors(attempt: Attempt) -> None:
-    """Have the held errors look at their steps again, because one enters a retry delay."""
+    """Make the attempt's holds check their steps again, because a step has begun a wait that they do not sit out.
+
+    That is a retry delay, or a wait for the step's limit.
+    """
     wakeups = attempt.local(_Wakeups)
     while wakeups:
         wakeups.pop().set_result(None)
@@ -64,43 +75,57 @@ def wake_held_errors(attempt: Attempt) -> None:
 
 @dataclass(eq=False)
 class _Call:
-    """One tool call with all its middleware.
+    """One tool call, including its middleware.
 
     Attributes:
-        stored: what its error waited for in an earlier pass.
-        branches: of the operations that it has called.
+        stored: what the call's error waited for in an earlier pass; no steps if it was not held.
+        branches: the branches of the operations that the call has started.
     """
 
     stored: _Hold
     branches: list[Branch] = field(default_factory=list)
 
     def has_any(self, positions: Iterable[str]) -> bool:
-        """Return whether one of these steps is its own, perhaps in a nested agent."""
+        """Return whether any of the steps at these positions belongs to this call, perhaps in a nested agent."""
         prefixes = tuple(branch.prefix for branch in self.branches)
         return any(position.startswith(prefixes) for position in positions)
 
     @property
     def has_open_operation(self) -> bool:
-        """Whether it waits for an operation, and not just for its middleware."""
+        """Whether the call is waiting for an operation, and not just for its middleware."""
         return any(branch.task is not None and not branch.task.done() for branch in self.branches)
 
 
 class ParallelCalls:
-    """The tool calls of one response of a model, in one pass."""
+    """The tool calls of one response of a model, in one pass. An adapter makes each of them through `run`.
+
+    Attributes:
+        _calls: all calls so far.
+        _running: the calls that have neither returned nor failed.
+        _failed: how many calls have an error that is held, or that waits for an earlier error's hold.
+        _reopened: exists while the calls may start nothing new, and is resolved when they may again.
+    """
 
     def __init__(self) -> None:
         self._calls: list[_Call] = []
-        self._running: set[_Call] = set()  # they have neither returned nor failed
-        self._failed = 0  # calls whose errors are held, or wait for the first error
-        self._reopened: asyncio.Future[None] | None = None  # exists while nothing new may start
+        self._running: set[_Call] = set()
+        self._failed = 0
+        self._reopened: asyncio.Future[None] | None = None
 
     async def run(
         self, make_call: Callable[[], Awaitable[T]], record: StoredCall, handled: tuple[type[Exception], ...]
     ) -> T:
-        """Make a call with all its middleware. Errors are held, except those that the framework has `handled`."""
+        """Make one tool call and return its result. If it raises, hold the error back while other calls run steps.
+
+        Args:
+            make_call: runs the tool with all its middleware.
+            record: the call's record, in which the hold is stored.
+            handled: the exceptions for which the framework does not cancel the other calls. They are raised at once.
+        """
         hosted = hosting.get()
         is_inside_call = any(call.branches is operation_branches.get() for call in self._running)
-        if hosted is None or is_inside_call:  # in code mode, its error goes to the code of the outer call
+        # In code mode, one tool calls others. An inner call's error goes to that code, and cancels nothing.
+        if hosted is None or is_inside_call:
             return await make_call()
         call = _Call(_Hold(**record.fields.get(_HELD, {"steps": []})))
         try:
@@ -113,6 +138,7 @@ class ParallelCalls:
             raise
 
     async def _tracked(self, call: _Call, make_call: Callable[[], Awaitable[T]]) -> T:
+        """Make a call, and collect the branches of the operations that it starts."""
         outer = operation_branches.set(call.branches)
         self._calls.append(call)
         self._running.add(call)
@@ -148,20 +174,29 @@ class ParallelCalls:
             self._failed -= 1
 
     def _has_overtaken(self, attempt: Attempt, call: _Call) -> bool:
-        """Return whether a replayed error has passed the middleware before the error that had waited for it."""
+        """Return whether this replayed error has arrived before another call's error that had waited for it.
+
+        In the earlier pass, the other call failed first, and its hold waited for a step of this call. A replay must
+        raise the errors in that order again, although the other one is still in its middleware.
+        """
         awaited = (position for other in self._running for position in other.stored.steps)
         return call.has_any(position for position in awaited if _has_own_outcome(attempt, position))
 
     def _is_passing_on(self, steps: set[str]) -> bool:
-        """Return whether the outcome of one of these steps is still on its way through the middleware."""
+        """Return whether the outcome of any of these steps is still on its way through its call's middleware."""
         return any(call.has_any(steps) and not call.has_open_operation for call in self._running)
 
     async def _wait_and_record(self, hosted: Hosted, stored: _Hold, record: StoredCall) -> None:
+        """Wait for the other calls' steps and middleware, and store in the record what was waited for.
+
+        `stored` is the hold of an earlier pass. Its steps are awaited again if the journal has their outcomes.
+        """
         attempt = hosted.attempt
         awaits_cancel = stored.was_cancelled and _is_cancelled_again(attempt, stored)
         steps = {position for position in stored.steps if awaits_cancel or _has_own_outcome(attempt, position)}
         try:
             if awaits_cancel:
+                # The earlier pass never raised this error, so wait until the same cancel arrives again.
                 await attempt.worker.loop.create_future()
             await self._wait_for_steps(attempt, steps)
             await _wait_for_middleware(hosted, lambda: self._is_passing_on(steps))
@@ -171,7 +206,10 @@ class ParallelCalls:
         _store(attempt, record, stored, _Hold(sorted(steps)))
 
     async def _wait_for_steps(self, attempt: Attempt, steps: set[str]) -> None:
-        """Wait for the recorded outcomes of these steps, and for the steps that are running, which are added."""
+        """Wait until the recorded outcomes of `steps` are delivered, and no step of the calls is running.
+
+        The positions of the running steps are added to `steps`.
+        """
         order, cursor = attempt.history.order, attempt.cursor
         undelivered = (number for number in range(cursor.delivered, len(order)) if order[number] in steps)
         last_outcome = max(undelivered, default=-1)
@@ -187,13 +225,13 @@ class ParallelCalls:
             await _wait_for_change(attempt, branches, is_busy=is_busy)
 
     def _reopen_after_cancel(self, attempt: Attempt) -> None:
-        """Let the calls start new work again, once the framework has had the time to cancel them."""
+        """Let the calls start new work again, once the framework has had time to cancel them."""
         loop = attempt.worker.loop
         end_busy = attempt.scheduler.expect(attempt.pump, is_busy=True, for_outcome=False)
 
         def check(number: int) -> None:
             has_calls = self._running or self._failed
-            if number < QUIET_ROUNDS:  # a call that has waited for a concurrency limit may still arrive
+            if number < QUIET_ROUNDS:  # A call that was waiting for a concurrency limit may still arrive.
                 loop.call_soon(check, number + 1)
             elif has_calls and number < QUIET_ROUNDS + _CANCEL_CHECKS:
                 loop.call_later(_CANCEL_CHECK_S, check, number + 1)
@@ -208,18 +246,25 @@ class ParallelCalls:
 
 
 def _is_running(branch: Branch) -> bool:
-    """Return whether a branch executes a step, or has yet to get its outcome. Waits of any length do not count."""
+    """Return whether a branch is executing a step, or has yet to get the outcome of one.
+
+    A step that is in a wait of unknown length, such as a retry delay, does not count.
+    """
     if branch.operation != "ctx.step":
         return False
     return branch.step is not None or branch.wait is None or _awaits_delivery(branch)
 
 
 def _awaits_delivery(branch: Branch) -> bool:
+    """Return whether a branch's outcome is ready, and is queued for delivery."""
     return branch.wait is not None and branch.wait.is_queued
 
 
 async def _wait_for_change(attempt: Attempt, branches: list[Branch], *, is_busy: bool) -> None:
-    """Wait until one of the branches has ended or enters a retry delay, but at most for `_POLL_S`."""
+    """Wait until one of the branches ends or `wake_held_errors` is called, but at most for `_POLL_S`.
+
+    With `is_busy`, the run cannot be parked meanwhile.
+    """
     loop = attempt.worker.loop
     end_wait = attempt.scheduler.expect(attempt.pump, is_busy=is_busy, for_outcome=False)
     tasks = [branch.task for branch in branches if branch.task is not None]
@@ -229,11 +274,15 @@ async def _wait_for_change(attempt: Attempt, branches: list[Branch], *, is_busy:
         await asyncio.wait([*tasks, wakeup], timeout=_POLL_S, return_when=asyncio.FIRST_COMPLETED)
     finally:
         attempt.local(_Wakeups).discard(wakeup)
-        loop.call_soon(end_wait)  # by then, the hold has begun its next wait
+        # End it only after the hold has begun its next wait, so that the run does not look idle in between.
+        loop.call_soon(end_wait)
 
 
 async def _wait_for_middleware(hosted: Hosted, is_working: Callable[[], bool]) -> None:
-    """Wait for the middleware of other calls, which may use a thread. It may also sleep, so the wait is limited."""
+    """Wait while `is_working` says that the middleware of other calls is busy, but only for a limited time.
+
+    Middleware may use a thread, so a few iterations of the event loop are not enough. It may also sleep for long.
+    """
     for number in range(QUIET_ROUNDS + _MIDDLEWARE_CHECKS):
         if not is_working():
             return
@@ -242,18 +291,19 @@ async def _wait_for_middleware(hosted: Hosted, is_working: Callable[[], bool]) -
 
 
 def _has_own_outcome(attempt: Attempt, position: str) -> bool:
-    """Return whether the journal has an outcome of a step that code can receive."""
+    """Return whether the journal has an outcome of a step that the code can receive. A withdrawn step has none."""
     step = attempt.history.recorded.get(position)
     return step is not None and step.completed is not None and not step.was_withdrawn
 
 
 def _is_cancelled_again(attempt: Attempt, hold: _Hold) -> bool:
-    """Return whether the replay repeats what has cancelled a hold. The journal of a retry may no longer have that."""
+    """Return whether this replay will repeat the cancel or timeout that ended a hold. A retry may not."""
     steps = filter(None, map(attempt.history.recorded.get, hold.steps))
     return attempt.history.cancel.at is not None or any(step.was_withdrawn for step in steps)
 
 
 def _store(attempt: Attempt, record: StoredCall, stored: _Hold, hold: _Hold) -> None:
+    """Store a hold in the call's record, unless it equals the `stored` one or the run has left this worker."""
     if hold != stored and not attempt.claim.is_over:
         attempt.write_buffer.require_format(FINISHED_WORK)
         record.update(**{_HELD: hold._asdict()})
