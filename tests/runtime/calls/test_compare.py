@@ -58,11 +58,11 @@ def test_only_changed_code_may_replace_a_step_and_only_one_without_an_outcome(re
     assert Matcher(caller).compare("1", payment(caller, cents=6)).may_replace == may
 
 
-@pytest.mark.parametrize(("cents", "likeness"), [(5, MatchResult.SAME), (6, None)])
-def test_a_retry_finds_the_same_call_at_another_position(cents, likeness):
+@pytest.mark.parametrize(("cents", "match_result"), [(5, MatchResult.SAME), (6, None)])
+def test_a_retry_finds_the_same_call_at_another_position(cents, match_result):
     caller = caller_of(PAID, OFFERED)
     found = Matcher(caller).find_reusable(payment(caller, "3", cents))
-    assert (found and found.likeness) == likeness
+    assert (found and found.match_result) == match_result
 
 
 def test_a_failed_step_keeps_its_key_when_it_moves():
