@@ -502,12 +502,12 @@ class Hosted:
             stop(attempt, group, None if type(branch.wait) is Join else branch)
 
     def branch_for(self, call: CallSite, *arguments: Any) -> Branch:
-        """Return a branch that supplies the position of an operation that returns its result immediately."""
+        """Return a branch that only supplies the position of an operation that returns at once, like `ctx.now()`."""
         self._check_caller(call)
         return Branch(self.numbering.prefix_of_value(call[0], arguments), self._branch, None)
 
     def renumber(self, missing: Recorded) -> bool:
-        """Give an unclaimed record to the edited call among its operations. Return whether there is one."""
+        """Give an unclaimed record to a waiting call that is an edit of it. Return whether there was such a call."""
         return renumber(self.attempt, self._swaps, missing)
 
     def _check_caller(self, call: CallSite) -> None:
@@ -532,7 +532,7 @@ class Hosted:
             await asyncio.sleep(0)
 
     def note_activity(self) -> None:
-        """Keep the attempt busy, so that the run is not parked before the code has called all that it can."""
+        """Mark the attempt as busy and restart the idle check, so that the run is not parked while its code works."""
         if self.is_over:
             return
         self._activity_count += 1

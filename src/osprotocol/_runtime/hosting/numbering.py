@@ -128,7 +128,7 @@ class Numbering:
         return prefix is not None and not self._attempt.history.undone.at(f"{prefix}1")
 
     def record_of(self, name: str, arguments: Any, content: Any = None) -> Recorded | None:
-        """Return that record, even if a retry has undone it; None if there is none."""
+        """Return the record that the current task would get if it called now, even an undone one, or None."""
         return self.records.get(f"{self._known_prefix(name, arguments, content)}1")
 
     def takes_new_path(self, path: AdapterPath, *, is_recorded: bool) -> bool:
@@ -182,6 +182,7 @@ class Numbering:
         return {position: record for position, record in records.items() if position.startswith(prefix)}
 
     def _known_prefix(self, name: str, arguments: Any, content: Any) -> str | None:
+        """Return the prefix that a call would get, without counting it; None if the journal has nothing there."""
         caller, history = self.caller, self._attempt.history
         if not history.has_operations:
             return None
@@ -293,6 +294,7 @@ class Numbering:
         return identical_calls.with_count(identical_call)
 
     def _identical_calls_of(self, call: str) -> IdenticalCalls:
+        """Return the object that labels this call and those identical to it. The first use reads the journal."""
         identical_calls, history = self._identical_calls.get(call), self._attempt.history
         if identical_calls is None:
             stored = self.stored

@@ -157,7 +157,7 @@ class ParallelCalls:
     # ------------------------------------------------------------------ holding
 
     async def _hold(self, hosted: Hosted, call: _Call, record: StoredCall) -> None:
-        """Return when an error may be raised. The first one goes first, as it would without a hold."""
+        """Wait until a call's error may be raised. The first error is raised first, as it would be without a hold."""
         attempt = hosted.attempt
         self._failed += 1
         try:
