@@ -143,23 +143,25 @@ class IdenticalCalls:
         4. The task's own record after all, if only dates and times differ or if the code must replay it. In the second
            case, a deploy may have reworded the prompt. That is a guess, which `_check` watches.
         """
+        # `task_record` is what this task called in this turn before, and `own_record` is the same if it is unclaimed.
+        # `is_similar` says that its subject differs at most in dates and times.
         task_record = self._by_task.get((caller.task, str(turn))) or self._inherited(caller, str(turn))
-        free_task_record = task_record if task_record is not None and task_record.label in self._free else None
-        has_same_timeless_subject = free_task_record is not None and free_task_record.timeless == subject.timeless
+        own_record = task_record if task_record is not None and task_record.label in self._free else None
+        is_similar = own_record is not None and own_record.timeless == subject.timeless
         if (
-            free_task_record is not None
-            and has_same_timeless_subject
-            and (free_task_record.exact == subject.exact or (turn == 1 and free_task_record.task == caller.task))
+            own_record is not None
+            and is_similar
+            and (own_record.exact == subject.exact or (turn == 1 and own_record.task == caller.task))
         ):
-            return free_task_record
-        task_had_other_subject, has_vacancies = (
-            task_record is not None and not has_same_timeless_subject,
+            return own_record
+        has_other_work, has_vacancies = (
+            task_record is not None and not is_similar,
             self._vacancies > 0,
         )
         # Without a subject, only the task is a clue. If it has no record, the work of another task has moved here,
         # unless this may be one of the calls that left no record.
         if not subject.exact:
-            return free_task_record or (None if has_vacancies else next(iter(self._free.values()), None))
+            return own_record or (None if has_vacancies else next(iter(self._free.values()), None))
 
         def moved(digest: str, is_distinctive: bool) -> Iterator[IdenticalCall]:
             """Yield the unclaimed records with this subject digest that their own task is not expected to claim.
@@ -168,7 +170,7 @@ class IdenticalCalls:
             """
             for candidate in self._by_subject.get(digest, {}).values():
                 # Either the tasks have divided the work differently, or the record's task has passed it over.
-                is_abandoned = task_had_other_subject or (candidate.task, candidate.turn) in self._visited
+                is_abandoned = has_other_work or (candidate.task, candidate.turn) in self._visited
                 # A task's first call may be one that left no record. It must not take the record of a task that exists
                 # in this pass, and may still come for it.
                 may_move = candidate.task != caller.task and (
@@ -178,14 +180,10 @@ class IdenticalCalls:
                     yield candidate
 
         match = next(moved(subject.exact, True), None)
-        if match is None and not has_same_timeless_subject:
+        if match is None and not is_similar:
             # A time of day changes by itself. A date alone may be what tells two calls apart, as in daily reports.
             match = next(moved(f"~{subject.timeless}", subject.has_clock), None)
-        return match or (
-            free_task_record
-            if free_task_record is not None and (has_same_timeless_subject or self._is_kept(free_task_record))
-            else None
-        )
+        return match or (own_record if own_record is not None and (is_similar or self._is_kept(own_record)) else None)
 
     def _inherited(self, caller: Lineage, turn: str) -> IdenticalCall | None:
         """Return the recorded call that belongs to a task whose arguments have changed; None if there is none.
