@@ -251,7 +251,7 @@ class History:
         def judge(operation: Operation) -> None:
             self._judge_answer(visit, operation, is_named=request_id is not None, is_strict=bool(who and who.strict))
 
-        return Act(lambda transaction: transaction.apply(self.run, command, who=who), judge)
+        return Act(lambda transaction: transaction.apply(self.run, command, actor=who), judge)
 
     def _judge_answer(self, visit: Visit, operation: Operation, *, is_named: bool, is_strict: bool) -> None:
         question, is_known = self.question, visit.number in self.keys

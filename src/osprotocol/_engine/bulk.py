@@ -139,7 +139,7 @@ class BulkAction:
 
         try:
             state = await self._writer.execute(
-                partial(self._apply, number, new_id), force_sync=True, at_once=watch, is_pure=True
+                partial(self._apply, number, new_id), force_sync=True, on_durable=watch, is_pure=True
             )
             if not isinstance(state, RunState):
                 return state
@@ -187,7 +187,7 @@ class BulkAction:
                 # No worker has come to judge. When one does, its verdict holds for this run too.
                 return BulkResult(run_id=name, ok=True, status=state.status, message=CANCELLING)
         if not isinstance(command, c.RetryRun):
-            return transaction.apply(run.key, command, who=who).state
+            return transaction.apply(run.key, command, actor=who).state
         new = retry_fork.NewRun(new_id, "retry", None, command.again or name in command.again_for, command.by, who)
         check_person(new.by)
         retry_fork.retry_or_fork(transaction, run.key, new)

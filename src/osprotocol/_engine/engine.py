@@ -292,7 +292,7 @@ class EmbeddedEngine:
         store = partial(self._store_start, defined, start, options, who)  # a closure would add a cell for each
         # Add the listener as soon as the run is stored, so that it misses no change.
         state, is_new = await self.writer.execute(
-            store, force_sync=True, is_pure=True, at_once=lambda stored: self.router.watch(stored[0].key, listener)
+            store, force_sync=True, is_pure=True, on_durable=lambda stored: self.router.watch(stored[0].key, listener)
         )
         if not is_new:
             state = await self.find(state.id)  # it may have ended in the same commit
@@ -382,7 +382,7 @@ class EmbeddedEngine:
             lambda transaction: retry_fork.retry_or_fork(transaction, key, new),
             is_pure=True,
             force_sync=True,
-            at_once=lambda stored: self.router.watch(stored.key, listener),
+            on_durable=lambda stored: self.router.watch(stored.key, listener),
         )
         return StoredUpdate(self.store.loop_reader, self.store.owned.get(state.key) or state, reply=state.id)
 

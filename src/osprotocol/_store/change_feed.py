@@ -1,4 +1,9 @@
-"""`ChangeFeed`: delivers the commits of other processes."""
+"""`ChangeFeed`: delivers the commits of other processes to the event loop.
+
+A *watcher* (`WriteWatcher`) is a file descriptor that becomes readable when another process commits, which is called a
+*signal*. On PostgreSQL the watcher is *exact*: every commit is signaled. On SQLite a commit may lack its signal,
+because its writer is an older release or has died, so the feed also has to poll while anyone writes.
+"""
 
 from __future__ import annotations
 
@@ -11,23 +16,38 @@ from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import ErrorLog
 
 _POLL_S = 0.025
+"""The interval between polls if the watcher is missing or not exact."""
 _SOON_S = 0.001
-"""A signalled commit is readable unless one of our own is in flight. Then it is read so much later."""
+"""The delay before another try if a signaled commit cannot be read, as while this process is committing."""
 _DROPPED_S = 0.005
-"""Code that only starts a run has dropped its handle by then, and needs no connection that listens."""
+"""The delay before a store is made to listen. Code that only starts a run has dropped the run's handle by then, and so
+needs no listening connection."""
 _MOST_NEEDLESS = 8
-"""After so many signals in a row that brought nothing for this process, it waits for the next poll.
-While it keeps committing, it only polls: the signals are its own, and each commit reads those of others anyway."""
+"""After this many signals in a row that brought nothing for this process, the feed ignores signals and only polls.
+
+That lasts while this process keeps committing: the signals are its own, and each commit reads those of others anyway.
+"""
 
 
 class ChangeFeed:
-    """Reads the commits of other processes when they are signalled, as long as anything here depends on them.
+    """Reads the commits of other processes for as long as anything in this process depends on them.
 
-    On SQLite a commit may lack its signal: its writer is an older release, or has died. So the first write to the log
-    also starts a poll, which continues until nobody writes. Without a watch, it never ends.
+    The feed is in one of three states:
+
+    - *Inactive*: nothing needs changes. `ensure` starts polling.
+    - *Polling*: a timer calls `_poll`, and signals deliver commits in between. A poll that finds the database quiet
+      puts the feed to sleep. Without a watcher, the feed never sleeps.
+    - *Asleep*: no timer is set, so an idle process does no work. On SQLite, the next write to the log resumes polling.
+
+    Args:
+        store: the store to read from.
+        writer: this process's writer, during whose commits the feed does not read.
+        distribute: called with the changes, by run key. It may be called with none.
+        watch: the watcher; None if the system has none.
 
     Attributes:
-        release_dropped: frees the handles that other threads have dropped, so that no store listens for their sake.
+        release_dropped: frees the run handles that other threads have dropped, so that the store does not start
+            listening for their sake. The blocking client sets it.
     """
 
     def __init__(
@@ -44,12 +64,14 @@ class ChangeFeed:
         self._is_exact = watch is not None and watch.is_exact
         self._pause_s = _SOON_S if self._is_exact else _POLL_S
         self._errors = ErrorLog()
+        # The feed "listens" while the watcher's descriptor is registered with the event loop.
         self._asleep = self._is_listening = False
+        # The store's counters as of the last poll, and the number of irrelevant signals in a row.
         self._commits = self._external_commits = self._needless = 0
         self._loop = asyncio.get_running_loop()
 
     def ensure(self) -> None:
-        """Start polling, unless the feed is already active."""
+        """Activate the feed if anything needs changes, and wake a store that has stopped listening to its server."""
         change_filter = self._store.change_filter
         if self._store.is_resting and self._waking is None and not self._stopped and change_filter.is_interested():
             self._waking = self._loop.call_later(_DROPPED_S, self._wake_store)
@@ -58,18 +80,20 @@ class ChangeFeed:
             self._listen(not self._is_exact and self._needless < _MOST_NEEDLESS)
 
     def hurry(self) -> None:
-        """Heed the next signals, because a caller waits for another process."""
+        """React to signals again if they were being ignored, because a caller is waiting for another process."""
         self._needless = 0
         if self._handle is not None and not self._is_exact:
             self._listen(True)
 
     def _wake_store(self) -> None:
+        """Make the store listen to its server, if anything is still waiting for changes."""
         self._waking = None
         self.release_dropped()
         if self._store.change_filter.is_waiting():
             self._store.follow()
 
     def _listen(self, is_on: bool) -> None:
+        """Start or stop reacting to the watcher's signals."""
         if self._watch is not None and is_on != self._is_listening:
             self._is_listening = is_on
             if is_on:
@@ -78,37 +102,43 @@ class ChangeFeed:
                 self._loop.remove_reader(self._watch.fileno())
 
     def _poll_in(self, seconds: float) -> None:
+        """Schedule the next poll, in place of any that is already scheduled."""
         if self._handle is not None:
             self._handle.cancel()
         self._asleep, self._handle = False, self._loop.call_later(seconds, self._poll)
 
     def _poll(self) -> None:
-        is_read, store, watch = self._deliver(), self._store, self._watch
-        if is_read and store.counters.commits == self._commits:
+        """Deliver new changes, and then go to sleep, poll again, or become inactive."""
+        could_read, store, watch = self._deliver(), self._store, self._watch
+        # This process has not committed since the last poll, so the next signals are not its own.
+        if could_read and store.counters.commits == self._commits:
             self._needless = 0
         commits = store.counters.commits, store.counters.external_commits
-        is_quiet = is_read and (self._is_exact or commits == (self._commits, self._external_commits))
+        # It is safe to sleep if every commit is signaled, or if nobody has committed since the last poll.
+        is_quiet = could_read and (self._is_exact or commits == (self._commits, self._external_commits))
         self._handle, (self._commits, self._external_commits) = None, commits
-        is_wanted = not self._stopped and store.change_filter.is_interested()
-        self._listen(is_wanted and (is_read if self._is_exact else self._needless < _MOST_NEEDLESS))
-        if is_wanted and is_quiet and watch is not None and watch.report_writes(True):
+        is_needed = not self._stopped and store.change_filter.is_interested()
+        # An exact signal stays pending while the changes cannot be read, so listening to it would spin the loop.
+        self._listen(is_needed and (could_read if self._is_exact else self._needless < _MOST_NEEDLESS))
+        if is_needed and is_quiet and watch is not None and watch.report_writes(True):
             watch.drain()
             self._asleep = True
             if store.is_behind():
-                self._on_signal(watch)  # written between the last poll and the start of the watch
-        elif is_wanted:
+                self._on_signal(watch)  # a write came between this poll and `report_writes`
+        elif is_needed:
             self._poll_in(self._pause_s)
 
     def _deliver(self) -> bool:
-        """Distribute what other processes have committed. Return False if it cannot be read now."""
+        """Distribute what other processes have committed, and return whether the changes could be read."""
         changes = None
-        # Never poll while a batch is in flight: the older state that it read would be delivered after ours.
-        # One that gives way reads these commits soon, all at once.
+        # Never poll while a batch is being committed: the batch would deliver its older states after this poll's newer
+        # ones. A writer that is backing off commits soon, and then reads all these changes at once.
         if self._writer.is_settled and not self._writer.is_giving_way:
             with self._errors.guard("cannot see what other processes commit"):
                 changes = self._store.poll()
         if changes is not None:
             store = self._store
+            # Ready runs or changes of watched runs show that the signals are worth reacting to.
             if not self._is_exact and (
                 store.pending_work.ready or store.change_filter.watched_among(set(changes), False)
             ):
@@ -118,10 +148,13 @@ class ChangeFeed:
         return changes is not None
 
     def _on_signal(self, watch: WriteWatcher) -> None:
+        """Deliver the signaled changes, and fall back to polling if they cannot be read or are irrelevant."""
         if self._asleep and not self._is_exact:
+            # This may be a write whose commit is not visible yet and never gets a signal, so resume polling.
             watch.report_writes(False)
             self._poll_in(_POLL_S)
         watch.drain()
+        # `_deliver` resets the count if the changes are relevant.
         self._needless += 1
         if not self._deliver():
             self._listen(False)
@@ -130,6 +163,7 @@ class ChangeFeed:
             self._listen(False)
 
     def stop(self) -> None:
+        """Stop the feed for good, and close the watcher."""
         self._stopped = True
         for handle in filter(None, (self._handle, self._waking)):
             handle.cancel()

@@ -1,4 +1,8 @@
-"""`DirtyRun`: a run that a transaction has changed."""
+"""`DirtyRun`: the pending changes of one run in a transaction.
+
+A transaction may decide several commands for the same run. It collects their results here, and writes the run's row at
+most once.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,15 @@ from osprotocol._lifecycle.state import Event, RunState
 
 
 class DirtyRun:
-    """A run in a transaction: its state now and before, its new events, and whether its row must be written."""
+    """A run that a transaction has changed.
+
+    Attributes:
+        state: the run's state after the latest change.
+        before: the state before the transaction's first change; None if the transaction has created the run.
+        events: the events that the transaction appends to the run's journal.
+        is_new: the run's row must be inserted.
+        is_rewritten: the run's row has changed. False if only events were appended, as for most records of steps.
+    """
 
     __slots__ = ("before", "events", "is_new", "is_rewritten", "state")
 

@@ -1,4 +1,9 @@
-"""`Store`: the interface that SQLite and PostgreSQL implement for the engine."""
+"""`Store`: the interface that SQLite and PostgreSQL implement for the engine, and the types that it uses.
+
+The engine depends only on this interface, so the same code runs on both databases. An *operation* is a unit of work for
+a transaction, and a *batch* is a list of operations that share one commit. An *external* change is one that another
+process has committed. A *handle* is the `Execution` through which user code follows a run.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +27,17 @@ from osprotocol.protocol.run import RunStatus
 
 
 class CommitBatch:
-    """A finished group commit: its operations with their outcomes, its changes, and earlier ones of other processes."""
+    """The outcome of committing a batch of operations.
+
+    Attributes:
+        operations: the operations, each with its `result` or `error`.
+        changes: what the commit changed, by run key.
+        claimed: the runs that this process's worker claimed, each with the events that the claim read.
+        doubtful: the runs that a failed commit tried to claim. The claims may be stored all the same, so the worker
+            must release them.
+        external_changes: earlier changes by other processes that the store noticed while it committed. They must be
+            delivered before `changes`.
+    """
 
     __slots__ = ("changes", "claimed", "doubtful", "external_changes", "operations")
 
@@ -34,7 +49,7 @@ class CommitBatch:
         self.external_changes: dict[int, Change] = {}
 
     def complete(self, transaction: Transaction, store: Store) -> None:
-        """Take the changes of the committed transaction, and pass them on to the parts of the store."""
+        """Take the changes of a committed transaction, and update the store's counters, cache and timer hint."""
         store.counters.count_commit()
         self.changes, self.claimed = transaction.committed(), transaction.claimed_runs()
         store.owned.apply_commit(self.changes)
@@ -42,7 +57,13 @@ class CommitBatch:
             store.pending_work.add_timer(transaction.step_limit_due_at)
 
     def fail(self, transaction: Transaction | None, failure: OSProtocolError, cause: Exception) -> OSProtocolError:
-        """Give every operation the failure, and return it. Claims may have committed, so the claimer releases them."""
+        """Set `failure` as the error of every operation, and return it. The transaction's claims are now in doubt.
+
+        Args:
+            transaction: None if the commit failed before a transaction began.
+            failure: the error for the callers.
+            cause: the exception that was caught, which may be `failure` itself.
+        """
         failure.__cause__ = cause if failure is not cause else failure.__cause__
         self.doubtful = [] if transaction is None else [state for state, _ in transaction.claimed]
         for operation in self.operations:
@@ -50,34 +71,41 @@ class CommitBatch:
         return failure
 
     def split(self, store: Store) -> None:
-        """Commit each half of a failed batch on its own, unless it has only one operation."""
+        """Commit each half of a failed batch on its own, so that one bad operation does not fail the others.
+
+        The store splits a half again if that fails too. A batch of one operation is left as it is.
+        """
         if middle := len(self.operations) // 2:
             self.add(store.commit(self.operations[:middle]))
             self.add(store.commit(self.operations[middle:]))
 
     def add(self, later: CommitBatch) -> None:
-        """Merge the batch that was committed right after this one, so that both are reported together."""
+        """Merge in the batch that was committed right after this one, so that both are reported together."""
+        # The later batch's external changes come after this batch's own, so they cannot join `external_changes`.
         for changes in (later.external_changes, later.changes):
-            for number, (state, events) in enumerate(self.claimed):
+            for index, (state, events) in enumerate(self.claimed):
                 change = changes.get(state.key)
                 if change is not None:
-                    self.claimed[number] = change.state, [*events, *change.events]
+                    self.claimed[index] = change.state, [*events, *change.events]
             merge_changes(self.changes, changes)
-        # If the later batch could claim a run, the doubtful claim on it did not commit.
-        claimed = {state.key for state, _ in later.claimed}
-        self.doubtful = [state for state in self.doubtful if state.key not in claimed] + later.doubtful
+        # If the later batch could claim a run, the earlier claim on that run did not commit.
+        claimed_keys = {state.key for state, _ in later.claimed}
+        self.doubtful = [state for state in self.doubtful if state.key not in claimed_keys] + later.doubtful
         self.claimed += later.claimed
 
 
-def merge_changes(known: dict[int, Change], more: dict[int, Change]) -> None:
-    """Append later changes to the earlier ones of the same runs."""
-    for key, change in more.items():
-        before = known.get(key)
-        known[key] = change if before is None else Change(change.state, [*before.events, *change.events])
+def merge_changes(earlier: dict[int, Change], later: dict[int, Change]) -> None:
+    """Add `later` changes to `earlier`, in place. A run in both gets the later state and the events of both."""
+    for key, change in later.items():
+        before = earlier.get(key)
+        earlier[key] = change if before is None else Change(change.state, [*before.events, *change.events])
 
 
 class Liveness(Protocol):
-    """Tracks which workers are alive, independently of their clocks."""
+    """Tracks which workers are alive, without comparing their clocks. A worker is identified by its row's key.
+
+    SQLite uses file locks, which show a death at once. PostgreSQL uses heartbeats, which show it after a delay.
+    """
 
     @property
     def ends_with_process(self) -> bool:
@@ -85,57 +113,72 @@ class Liveness(Protocol):
 
     @property
     def is_late(self) -> bool:
-        """Whether other processes may consider this one dead."""
+        """Whether this process has missed its heartbeats, so that other processes may consider it dead."""
 
     @property
     def revision(self) -> int | None:
-        """Changes when workers join, change or die. None if only reading their rows reveals that."""
+        """A number that changes when workers join, change or die; None if only their rows can reveal that."""
 
     def register(self, worker: int) -> None:
         """Mark a worker as alive until this process ends or unregisters it."""
 
     def unregister(self, worker: int, *, at_exit: bool = False) -> None:
-        """Stop marking a worker as alive. With `at_exit`, others first let this process end, as it is about to."""
+        """Stop marking a worker as alive.
+
+        `at_exit` says that this process is about to end. The others then allow time for that before they take its runs.
+        """
 
     def is_alive(self, worker: int) -> bool:
-        """Return whether the worker's process is alive."""
+        """Return whether the worker's process counts as alive. A recent death may not have been noticed yet."""
 
     def is_surely_alive(self, worker: int) -> bool:
-        """As `is_alive`, but False while its death may have gone unnoticed."""
+        """Return whether there is recent proof that the worker's process is alive."""
 
 
 class WatchedRuns(NamedTuple):
-    """The runs of which a client must not miss a change. It knows some by their keys, and others by their ids."""
+    """The runs whose changes a client must not miss. The client knows some by their keys, and others by their ids."""
 
     keys: list[int]
     ids: list[str]
 
 
 class ChangeFilter:
-    """What a process needs to know of other processes' commits; here, everything. Used from any thread."""
+    """Says which commits of other processes matter to this process, so that the store can skip the rest.
+
+    This base class lets everything through, and the engine's `ChangeRouter` overrides it. Any thread may call it.
+    """
 
     def is_interested(self) -> bool:
-        """Return whether anything on the event loop takes changes."""
+        """Return whether anything on the event loop receives changes, such as a worker, a handle or a subscriber."""
         return True
 
     def is_waiting(self) -> bool:
-        """As `is_interested`, but the handles of finished runs do not count."""
+        """Return whether anything still expects a change. Unlike in `is_interested`, ended runs do not count."""
         return True
 
     def may_lag(self) -> bool:
-        """Return whether nothing is likely to be lost by noticing the next commits a moment later."""
+        """Return whether the store may read the next commits a moment later, because nothing urgent depends on them."""
         return False
 
     def workflows(self, *, with_callbacks: bool = False) -> Iterable[str] | None:
-        """Return the workflows whose runs it may execute, or only those with callbacks; None for any."""
+        """Return the names of the workflows and queues whose runs this process may execute; None for all.
+
+        `with_callbacks` leaves out the workflows that have no callbacks.
+        """
         return None
 
     def watched_among(self, runs: set[int], is_served: bool = True) -> set[int]:
-        """Return those of some runs whose changes matter. `is_served`: they may have callbacks here."""
+        """Return the subset of the run keys `runs` whose changes matter to this process.
+
+        `is_served` says that the runs may belong to workflows whose declared callbacks this process calls.
+        """
         return runs
 
     def watched_runs(self) -> WatchedRuns | None:
-        """Return the runs that have a handle or callbacks of their start here; None if any run may matter."""
+        """Return the runs that have a handle in this process, or were started in it with callbacks.
+
+        None means that any run may matter, as in a worker.
+        """
         return None
 
     def statuses_with_callbacks(self) -> Collection[RunStatus]:
@@ -144,16 +187,16 @@ class ChangeFilter:
 
 
 class Store(Protocol):
-    """What the engine needs of a database: one process's handle on it.
+    """One process's access to the database: everything that the engine needs of SQLite or PostgreSQL.
 
     A store commits batches of operations, opens readers, and follows the commits of other processes. What it has
     learned from commits is in four parts: `owned`, `pending_work`, `worker_status_check` and `counters`. Anyone may
-    read a part's attributes, and only the part assigns them. Each class says who calls it, and what resets it.
+    read a part's attributes, and only the part assigns them. Each part's class says who calls it, and what resets it.
 
     Attributes:
         change_filter: says which changes by other processes matter to this one. The engine sets it when it is created.
-        before_commit: called after the operations of each transaction, and again if the batch is decided again. It
-            may add writes. The engine sets it when it begins.
+        before_commit: called after the operations of each transaction, and again if the batch is decided again. It may
+            add writes. The engine sets it when it begins.
     """
 
     change_filter: ChangeFilter
@@ -167,11 +210,11 @@ class Store(Protocol):
 
     @property
     def pending_work(self) -> PendingWork:
-        """The ready runs and timers that the worker has yet to hear of."""
+        """The ready runs and timers that the store has noticed, and that the worker has yet to take."""
 
     @property
     def worker_status_check(self) -> WorkerStatusCheck:
-        """Says whether the worker must read its status and the pauses again."""
+        """The flag that says whether the worker must read its own status and the pauses again."""
 
     @property
     def counters(self) -> StoreCounters:
@@ -179,7 +222,7 @@ class Store(Protocol):
 
     @property
     def liveness(self) -> Liveness:
-        """Says which workers are alive."""
+        """The tracker of which workers are alive."""
 
     # ------------------------------------------------------------- the database
 
@@ -195,13 +238,17 @@ class Store(Protocol):
         """Raise if the store is closed, or was inherited through a fork."""
 
     def check_file(self, *, closely: bool = True) -> None:
-        """Raise if the database was removed or replaced."""
+        """Raise `StoreError` if the database's files were deleted or replaced. Do nothing for a server.
+
+        With `closely` set to False, the check is skipped if the folder's modification time is unchanged. That is
+        cheaper, but can miss a change.
+        """
 
     def backup(self, target: Path, now: int) -> None:
-        """Copy everything into a new file, as of one commit."""
+        """Copy the whole database into a new file, as of one commit."""
 
     def shrink(self) -> bool:
-        """Return some of the space of deleted rows to the file system. Returns whether there is more."""
+        """Release some of the space of deleted rows to the file system, and return whether there is more to release."""
 
     def set_close_timeout(self, seconds: float) -> None:
         """Wait at most this long for an unresponsive database from now on, because the client is closing."""
@@ -213,11 +260,11 @@ class Store(Protocol):
 
     @property
     def loop_reader(self) -> Reader:
-        """The reader for queries on the event loop itself."""
+        """The reader for queries that run directly on the event loop, and block it."""
 
     @property
     def is_local(self) -> bool:
-        """Whether a query on `loop_reader` takes microseconds. If not, that reader is only for rare queries."""
+        """Whether a query on `loop_reader` takes only microseconds. If not, use that reader only for rare queries."""
 
     def open_reader(self, is_abandoned: Callable[[], bool]) -> Reader:
         """Open another reader, for any thread. It aborts a query once `is_abandoned` returns True."""
@@ -226,20 +273,30 @@ class Store(Protocol):
 
     @property
     def lock(self) -> threading.Lock:
-        """Held during a commit, and while the store takes in the changes of other processes."""
+        """The lock that is held during a commit, and while the store applies the changes of other processes."""
 
     @property
     def is_contended(self) -> bool:
         """Whether processes commit one at a time, and the last commit had to wait for its turn."""
 
     def begin_at_once(self, operations: list[Operation]) -> bool:
-        """Begin the transaction of the next commit. Returns False if that would wait for another process."""
+        """Try to begin the transaction of the next `commit` without waiting, and return whether that worked.
+
+        False means that the commit would wait for another process or a server, and so must not run on the event loop.
+        The caller holds `lock`.
+        """
 
     def commit(self, operations: list[Operation]) -> CommitBatch:
-        """Run all operations in one transaction. Rejected operations get their `error`. The caller holds `lock`."""
+        """Run the operations in one transaction, commit it, and return the outcome. The caller holds `lock`.
+
+        Errors are not raised. A rejected operation gets its `error`, and if the commit fails, every operation does.
+        """
 
     def commit_alone(self, operation: Operation) -> None:
-        """Commit one operation on the calling thread, which does not hold `lock`, and not through the `Writer`."""
+        """Commit one operation on the calling thread, bypassing the `Writer`. The caller must not hold `lock`.
+
+        The blocking client uses this to start a run without a detour through the event loop.
+        """
 
     def wait_until_sending(self, start_commit: Callable[[], None], timeout_s: float) -> None:
         """Call `start_commit`, and block until a commit is decided and about to be sent to the server.
@@ -252,42 +309,50 @@ class Store(Protocol):
     # ---------------------------------------- writing in the caller's transaction
 
     async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
-        """Return the key and id of the run that a start joins, as the caller's connection sees the queue."""
+        """Return the key and id of the existing run that a start would join; None if it would join no run.
+
+        The limit's queue is read through `connection`, which belongs to the application and has its open transaction.
+        """
 
     async def start_within(self, connection: Any, start: Start) -> tuple[RunState, bool]:
-        """Store a run in the transaction of the caller's connection. The flag is False if its id already existed."""
+        """Store a new run in the open transaction of the application's `connection`.
+
+        Returns:
+            The run's state, and whether the run is new. It is not new if a run with its id already existed.
+        """
 
     async def add_starters_within(self, connection: Any, key: int, names: tuple[str, ...]) -> None:
-        """Add starters to a run that so far exists only in the transaction of that connection."""
+        """Add people to those who started a run that so far exists only in the transaction of `connection`."""
 
     # ------------------------------------------------- following other processes
 
     @property
     def lag_s(self) -> float:
-        """How long it takes to notice other processes' commits if they have to be polled for; else zero."""
+        """How long it takes to notice other processes' commits if the store has to poll for them; otherwise zero."""
 
     @property
     def is_resting(self) -> bool:
-        """Whether the store notices no commits of other processes until `follow` is called."""
+        """Whether the store has stopped listening for the commits of other processes, until `follow` is called."""
 
     def follow(self, at_least_s: float = 0.0) -> None:
-        """Notice the commits of other processes for a while, and then as long as the `change_filter` waits."""
+        """Listen for other processes' commits for `at_least_s`, and then for as long as the `change_filter` waits."""
 
     def watch(self, key: int) -> None:
-        """Catch up on a run that the `change_filter` watches from now on."""
+        """Deliver any changes of a run that were skipped before the `change_filter` began to watch that run."""
 
     def poll(self) -> dict[int, Change] | None:
-        """Return the changes of other processes; None if they cannot be read right now."""
+        """Return the new changes of other processes, by run key; None if they cannot be read right now."""
 
     def is_behind(self) -> bool:
-        """Return whether there were commits since the last `poll`."""
+        """Return whether there may have been commits since the last `poll`."""
 
 
 class WriteWatcher(Protocol):
     """A file descriptor that becomes readable when another process signals a commit.
 
     Attributes:
-        is_exact: every commit is signalled.
+        is_exact: every commit is signaled, so no polling is needed. This is False for a watch on SQLite's log file,
+            because a writer may die before it signals.
     """
 
     is_exact: bool
@@ -296,7 +361,10 @@ class WriteWatcher(Protocol):
         """Return the descriptor."""
 
     def report_writes(self, is_on: bool) -> bool:
-        """Set whether any write counts as a signal, although its commit is not visible yet. False if that failed."""
+        """Set whether any write to the file counts as a signal, and return whether the setting took effect.
+
+        Such a signal comes before the write's commit is visible.
+        """
 
     def drain(self) -> None:
         """Consume the pending signals, so that the descriptor is no longer readable."""

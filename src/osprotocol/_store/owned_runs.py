@@ -1,4 +1,8 @@
-"""`OwnedRuns`: caches the states of the runs that this process's worker has claimed, so that a step needs no read."""
+"""`OwnedRuns`: caches the states of the runs that this process's worker has claimed.
+
+Every step of a run commits a record, and deciding that record needs the run's state. With the state cached, a step
+needs no read.
+"""
 
 from __future__ import annotations
 
@@ -42,18 +46,18 @@ class OwnedRuns:
         return iter(self._state_by_key)
 
     def among(self, keys: set[int]) -> set[int]:
-        """Return those of `keys` whose runs are cached."""
+        """Return the subset of `keys` whose runs are cached."""
         return keys & self._state_by_key.keys()
 
     def set_worker(self, key: int) -> None:
         """Cache the runs of the worker with this key from now on. Called on the event loop whenever the worker joins.
 
-        An entry from under the worker's earlier key leaves with the next change of its run.
+        A run that was cached under the worker's earlier key is removed at its next change.
         """
         self.worker_key = key
 
     def apply_commit(self, changes: dict[int, Change]) -> None:
-        """Cache the runs that a commit of this process leaves with the worker, and forget its other runs."""
+        """Apply a commit of this process: cache each changed run that the worker owns, and remove the other ones."""
         for key, (state, _) in changes.items():
             if state.owner is not None and state.owner == self.worker_key:
                 self._state_by_key[key] = state
@@ -75,5 +79,5 @@ class OwnedRuns:
             self._state_by_key[key] = state
 
     def clear(self) -> None:
-        """Forget all states. The worker still owns the runs, and the next commit of each caches it again."""
+        """Forget all states. The worker still owns the runs, and each run is cached again at its next commit."""
         self._state_by_key.clear()

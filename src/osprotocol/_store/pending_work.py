@@ -1,4 +1,8 @@
-"""`PendingWork`: carries the ready runs and the timers that a store has noticed to the worker on the event loop."""
+"""`PendingWork`: carries the ready runs and the timers that a store has noticed to the worker on the event loop.
+
+The store reads the commits of other processes on several threads, and does not load every run that they change. It only
+adds up here how many runs are ready and when the next timer is due, so that the worker knows when to search.
+"""
 
 from __future__ import annotations
 
@@ -8,18 +12,24 @@ from osprotocol._lifecycle.state import RunState
 
 
 class ReadyRuns(NamedTuple):
-    """Runs that other processes have left unclaimed."""
+    """The runs that other processes have made ready and left unclaimed.
 
-    about: int  # how many; an estimate
-    predicted: RunState | None  # the likely state of a single new run, without its id; it saves the claim a search
+    Attributes:
+        about: an estimate of their number.
+        predicted: the likely state of the run, without its id, if there is a single new one. The worker can then claim
+            the run without searching for it.
+    """
+
+    about: int
+    predicted: RunState | None
 
 
 class PendingWork:
-    """What commits have left for this process's worker to do, added up until the event loop takes it.
+    """Hints of work for this process's worker, which add up until the event loop takes them.
 
-    The store adds under `Store.lock`, on the thread that commits, polls or listens. `ChangeRouter` takes on the event
-    loop, without the lock, and only taking resets anything. A rollback or a failover leaves everything in place: these
-    are hints, which the worker checks against the database, so a wrong one costs only a search.
+    The store adds hints under `Store.lock`, on the thread that commits, polls or listens. `ChangeRouter` takes them on
+    the event loop, without the lock, and only taking resets anything. A rollback or a failover leaves the hints in
+    place: the worker checks them against the database, so a wrong one costs only a search.
 
     Attributes:
         ready: about how many runs other processes have left unclaimed since the last `take_ready`.
@@ -33,11 +43,11 @@ class PendingWork:
         self.due_at: int | None = None
         self._predicted: RunState | None = None
 
-    def add_ready(self, runs: int, predicted: RunState | None = None) -> None:
+    def add_ready(self, count: int, predicted: RunState | None = None) -> None:
         """Add a number of ready runs. `predicted` is the likely state of the run, if there is a single new one."""
-        if runs:
+        if count:
             self._predicted = None if self.ready else predicted
-            self.ready += runs
+            self.ready += count
 
     def add_timer(self, due_at: int | None) -> None:
         """Add a timer, of which only the earliest is kept. None stands for no timer."""
@@ -47,9 +57,10 @@ class PendingWork:
 
     def take_ready(self) -> ReadyRuns:
         """Return the ready runs, and count from zero again."""
-        predicted = self._predicted  # first: if another run is added meanwhile, the count shows it
-        runs, self.ready = self.ready, 0
-        return ReadyRuns(runs, predicted if runs == 1 else None)
+        # Read the prediction first. If another run is added meanwhile, the count then shows that it no longer applies.
+        predicted = self._predicted
+        count, self.ready = self.ready, 0
+        return ReadyRuns(count, predicted if count == 1 else None)
 
     def take_due_at(self) -> int | None:
         """Return when the earliest timer is due, and forget that timer; None if there is none."""

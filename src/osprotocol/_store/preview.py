@@ -1,4 +1,9 @@
-"""`Preview`: a transaction on a reader's snapshot, which decides commands and stores nothing."""
+"""`Preview`: a read-only transaction that shows whether an action would be accepted.
+
+The console offers a button, such as Retry, only if the action would succeed. The rules of actions are written against a
+`Transaction`, so a preview runs the same rules on a reader's snapshot and stores nothing. A budget bounds the reads,
+which keeps a page fast for a run with a long journal or many children.
+"""
 
 from __future__ import annotations
 
@@ -13,21 +18,26 @@ from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Transaction
 
 
 class Budget(NamedTuple):
-    """How much one preview may read: the number of its queries, and of the events in its journals."""
+    """How much one preview may read.
+
+    Attributes:
+        queries: the maximum number of queries.
+        events: the maximum number of events, in all journals together.
+    """
 
     queries: int
     events: int
 
 
 class OverBudgetError(Exception):
-    """The answer would take more reading than the preview's `Budget` allows."""
+    """The preview would have to read more than its `Budget` allows, so the answer is unknown."""
 
 
 class Preview(Transaction):
-    """Lets a page ask the rules of an action whether they would accept it, without waiting for the writer.
+    """A transaction that reads from a snapshot, without waiting for the writer, and discards every decision.
 
-    Every command is decided against the stored state, because no decision is kept. Any read may raise
-    `OverBudgetError`.
+    Each command is therefore decided on the stored state, and does not see earlier commands. Any read may raise
+    `OverBudgetError`, and any SQL write raises `AssertionError`.
     """
 
     is_dry = True
@@ -41,16 +51,19 @@ class Preview(Transaction):
 
     @property
     def runs_read(self) -> Iterable[RunState]:
-        """The runs that the rules have looked at."""
+        """The states of the runs that the preview has loaded so far."""
         return self._loaded.values()
 
     def assume(self, state: RunState) -> RunState:
-        """Use a state that the caller has read before, and return it. That run's journal must not be asked for."""
+        """Use a state that the caller has already read, instead of loading it again, and return that state.
+
+        `journal` must not be called for that run afterward.
+        """
         self._loaded[state.key] = state
         return state
 
     def _find(self, query: str, *arguments: str) -> RunState | None:
-        """Use the row that was found. Nothing can have changed it, so it need not be loaded again."""
+        """Return the first run that a query finds. Nothing can have changed its row, so it is not loaded again."""
         rows = self.rows(query, *arguments)
         if not rows:
             return None
@@ -60,11 +73,12 @@ class Preview(Transaction):
         return self._loaded[key]
 
     def expect_retry_reads(self, state: RunState) -> None:
-        """Fetch in one round trip what the check of a short run's retry begins with."""
+        """Fetch the first reads of a retry's check in one round trip, if the run's journal is short."""
         if state.length <= min(SHORT_JOURNAL_EVENTS, self._events_left):
             self._reader.fetch([("family", (state.key,)), ("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))])
 
     def journal(self, key: int) -> list[Event]:
+        """Return the events of a run's current chapter. They are read, and count toward the budget, only once."""
         if key not in self._journal_by_key:
             length = self.state(key).length
             if length > self._events_left:
@@ -80,11 +94,11 @@ class Preview(Transaction):
         return iter(self._reader.rows_for_display(query, arguments))
 
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
-        wanted = list(arguments)
-        if len(wanted) > self._queries_left:
+        argument_sets = list(arguments)
+        if len(argument_sets) > self._queries_left:
             raise OverBudgetError
-        # Journals are left to `journal`, which knows their lengths.
-        return [] if query == "events_of_run" else self._reader.prefetch(query, wanted)
+        # Journals are not prefetched, because only `journal` knows their lengths and can check the budget.
+        return [] if query == "events_of_run" else self._reader.prefetch(query, argument_sets)
 
     def expect(self, query: str, *arguments: object) -> None:
         """Do nothing: a reader fetches a query when it is needed."""
@@ -92,11 +106,11 @@ class Preview(Transaction):
     def lock(self, *names: str) -> None:
         """Do nothing: a snapshot does not change."""
 
-    def _stage(self, decision: Decision, before: RunState | None, light: bool = False) -> None:
-        """Drop the decision."""
+    def _stage(self, decision: Decision, before: RunState | None, may_skip_row: bool = False) -> None:
+        """Discard the decision."""
 
     def _follow(self, decision: Decision) -> None:
-        """Skip the follow-ups: they reject nothing, and a run may have thousands of children."""
+        """Skip the follow-up commands: they reject nothing, and a run may have thousands of children."""
 
     def _reject_write(self, *arguments: Any, **named: Any) -> NoReturn:
         raise AssertionError("a preview cannot write")

@@ -1,4 +1,11 @@
-"""`Reader`: runs named queries, and builds the state of runs from their rows."""
+"""`Reader`: runs named queries outside of a commit, and builds the states of runs from their rows.
+
+A query is passed by the name that it has in the ``sql`` folders. A *need* is such a name with its arguments.
+
+On PostgreSQL each query is a round trip, so several reads can *share* their round trips. Each read function runs until
+it needs a result that has not been fetched, which raises `Unfetched`. The needs of all the functions are then fetched
+together, and the functions start again. On SQLite, every query simply runs at once.
+"""
 
 from __future__ import annotations
 
@@ -16,16 +23,20 @@ from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.run import RunStatus
 
 Rows = Callable[[str, tuple[Any, ...]], list[tuple[Any, ...]]]
-"""Returns the rows of a named query."""
+"""A function that returns the rows of a named query, given its name and arguments."""
 Need = tuple[str, tuple[Any, ...]]
-"""A query and its arguments."""
+"""The name of a query, and its arguments."""
 
 T = TypeVar("T")
 K = TypeVar("K")
 
 
 class Unfetched(BaseException):
-    """Interrupts a shared read. Its arguments are the needs to fetch; without any, the read cannot be shared."""
+    """Interrupts a shared read that needs rows which have not been fetched yet.
+
+    Its arguments are the needs to fetch. Without arguments, it means that the read cannot be shared. It derives from
+    `BaseException`, so that ``except Exception`` in the read does not catch it.
+    """
 
 
 class Reader(ABC):
@@ -34,30 +45,34 @@ class Reader(ABC):
     server = ""
     """Identifies the server that answered the last query. After a failover, events may be gone and their ids reused."""
     is_shared = False
-    """Whether a query that would take a round trip raises `Unfetched` instead."""
+    """Whether a shared read is under way, in which a query that would take a round trip raises `Unfetched`."""
     must_confirm = False
-    """Whether the end of this snapshot may wait for a standby."""
+    """Whether `require_durable` was called in this snapshot, so that its end may wait for a standby."""
 
     def require_durable(self) -> None:  # noqa: B027 - a file has no standby
-        """Let this snapshot end only when its rows would survive a failover: an answer or an effect rests on them."""
+        """Make the end of the current snapshot wait until the rows that it read would survive a failover.
 
-    def durable(self, found: T) -> T:
-        """Return what was read, and `require_durable` unless that is nothing."""
-        if found:
+        On PostgreSQL, a visible row may not have reached the standby yet. Call this inside a snapshot if a response or
+        an effect depends on the rows, and no commit follows.
+        """
+
+    def durable(self, result: T) -> T:
+        """Return `result`, and call `require_durable` unless it is empty or None."""
+        if result:
             self.require_durable()
-        return found
+        return result
 
     @abstractmethod
     def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
         """Return the rows of a named query."""
 
     def query(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
-        """As `rows`, with the arguments given one by one."""
+        """Return the rows of a named query, as `rows` does, but with the arguments passed one by one."""
         return self.rows(query, arguments)
 
     @abstractmethod
     def rows_for_display(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
-        """As `rows`, for display: a damaged value does not hide the rest."""
+        """Return the rows of a named query, with replacement characters for damaged text instead of an error."""
 
     @abstractmethod
     def each(self, query: str) -> Iterator[tuple[Any, ...]]:
@@ -65,41 +80,49 @@ class Reader(ABC):
 
     @abstractmethod
     def snapshot(self) -> AbstractContextManager[None]:
-        """Run all queries in the block against one snapshot."""
+        """Return a context manager in whose block all queries see the same snapshot of the database."""
 
     def fetch(self, needs: Iterable[Need]) -> None:  # noqa: B027 - a file has no round trips
-        """Run any queries in one round trip, and keep their rows for this snapshot."""
+        """Run several queries in one round trip, and cache their rows until the snapshot ends."""
 
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
-        """`fetch` one query for many arguments. Return all its rows; none where that fetches nothing."""
+        """Fetch one query for many sets of arguments, as `fetch` does, and return all the rows.
+
+        The rows are only a hint for further prefetching: a store without round trips fetches and returns nothing.
+        """
         return []
 
     def together(self, read: Callable[[K], T], items: Sequence[K], rounds: int) -> dict[int, T]:
-        """Read items in shared round trips. Return, by index, the results of those that finish within `rounds`.
+        """Call `read` for each item, so that the calls share their round trips.
 
-        A query that is not fetched interrupts `read`, which starts again after the next trip. So it must change
-        nothing before its last query.
+        A query that has not been fetched interrupts `read`, which starts again after the next round trip. So `read`
+        must change nothing before its last query.
+
+        Returns:
+            The results by the index of their item. An item is missing if it did not finish within `rounds` calls, or if
+            its read cannot be shared.
         """
-        found, was_shared = dict[int, T](), self.is_shared
-        for left in reversed(range(rounds)):
+        results, was_shared = dict[int, T](), self.is_shared
+        for rounds_left in reversed(range(rounds)):
             needs: list[Need] = []
-            for index in [one for one in range(len(items)) if one not in found]:
+            for index in [candidate for candidate in range(len(items)) if candidate not in results]:
+                # A single item has nobody to share with, unless this call is itself part of a shared read.
                 self.is_shared = was_shared or len(items) > 1
                 try:
-                    found[index] = read(items[index])
+                    results[index] = read(items[index])
                 except Unfetched as unfetched:
                     needs += unfetched.args
                 finally:
                     self.is_shared = was_shared
-            if not needs or not left:
+            if not needs or not rounds_left:
                 break
             self.fetch(needs)
-        return found
+        return results
 
     def map(self, read: Callable[[K], T], items: Sequence[K]) -> list[T]:
-        """As `together`, and finish the other items one by one."""
-        found = self.together(read, items, rounds=20)
-        return [found[index] if index in found else read(item) for index, item in enumerate(items)]
+        """Return the result of `read` for each item. The calls share round trips as far as `together` can arrange."""
+        results = self.together(read, items, rounds=20)
+        return [results[index] if index in results else read(item) for index, item in enumerate(items)]
 
     def with_requests(self, row: tuple[Any, ...]) -> RunState:
         """Return the state in a row of ``runs``, with its open requests."""
@@ -110,12 +133,12 @@ class Reader(ABC):
         return state.but(requests=tuple(map(RequestState._make, rows)))
 
     def find(self, run_id: str) -> RunState | None:
-        """Return the run with that id."""
+        """Return the run with an id, with its open requests; None if there is no such run."""
         rows = self.rows_for_display("load_run_by_id", (run_id,)) if run_id.isascii() else []
         return self.with_requests(rows[0]) if rows else None
 
     def load(self, key: int) -> RunState | None:
-        """Return the run with that key."""
+        """Return the run with a key, with its open requests; None if there is no such run."""
         rows = self.rows_for_display("load_run", (key,))
         return self.with_requests(rows[0]) if rows else None
 
@@ -123,43 +146,48 @@ class Reader(ABC):
         """Return the JSON of a completed run's result.
 
         Raises:
-            CorruptDatabaseError: it is damaged.
+            CorruptDatabaseError: the record of the result is damaged or missing.
         """
         return _result_in(state, next(iter(self.rows("final_event", (state.key,))), None))
 
     def error_of(self, state: RunState) -> str | None:
-        """Return the JSON of a failed run's error, with its traceback unless that record is damaged."""
+        """Return the JSON of a run's error; None if the run has no error.
+
+        The error comes from the final event, which has the traceback. If that event is damaged or missing, the copy in
+        the run's row is returned.
+        """
         rows = self.rows("final_event", (state.key,)) if state.error is not None else []
         return _error_in(state, next(iter(rows), None))
 
     def ended_among(self, run_ids: Sequence[str]) -> Iterator[tuple[RunState, str | None, str | None]]:
-        """Yield those of some runs that have ended, each with its `result_of` and `error_of`.
+        """Yield the state, `result_of` and `error_of` for each of the given runs that has ended.
 
         Raises:
             CorruptDatabaseError: a result is damaged.
         """
         for row in self.rows("ended_among", (encode(run_ids),)):
-            state, final = run_of_row(row[: len(RUN_COLUMNS)]), row[len(RUN_COLUMNS) :]
-            number, *_ = final
-            found = None if number is None else final
-            result = _result_in(state, found) if state.status is RunStatus.COMPLETED else None
-            yield state, result, None if state.error is None else _error_in(state, found)
+            # The run's columns are followed by those of its final event, which are NULL if it has none.
+            state, event_columns = run_of_row(row[: len(RUN_COLUMNS)]), row[len(RUN_COLUMNS) :]
+            number, *_ = event_columns
+            event_row = None if number is None else event_columns
+            result = _result_in(state, event_row) if state.status is RunStatus.COMPLETED else None
+            yield state, result, None if state.error is None else _error_in(state, event_row)
 
     def value(self, digest: str) -> bytes:
-        """Return the JSON of a large value. This takes time in proportion to its size.
+        """Return the JSON of the large value with a digest. This takes time in proportion to the value's size.
 
         Raises:
-            CorruptDatabaseError: it is damaged or missing.
+            CorruptDatabaseError: the value is damaged or missing.
         """
         return _read_value(self.rows, digest)
 
 
 def _intact(state: RunState, row: tuple[Any, ...] | None) -> Event | None:
-    """Return the event in a row of ``final_event`` if it matches its checksum."""
+    """Return the event in a row of ``final_event``; None if there is no row, or its checksum does not match."""
     if row is None:
         return None
-    *columns, stored = row
-    return event_of_row(columns) if checksum(state.key, columns) == stored else None
+    *columns, stored_checksum = row
+    return event_of_row(columns) if checksum(state.key, columns) == stored_checksum else None
 
 
 def _result_in(state: RunState, row: tuple[Any, ...] | None) -> str | None:
@@ -175,6 +203,7 @@ def _error_in(state: RunState, row: tuple[Any, ...] | None) -> str | None:
 
 
 def _read_value(rows: Rows, digest: str) -> bytes:
+    """Join the stored parts of a large value, and verify them against the digest."""
     data = b"".join([part for (part,) in rows("value_parts", (digest,))])
     if digest_of(data) != digest:
         raise CorruptDatabaseError(f"large value {digest[:12]}", "it is damaged or missing")
@@ -182,13 +211,13 @@ def _read_value(rows: Rows, digest: str) -> bytes:
 
 
 def read_input(rows: Rows, key: int) -> bytes | None:
-    """Return the JSON of a stored run's input; None if the run is gone."""
-    found = rows("events_of_run", (key, 0, 1))
-    return input_in(rows, event_in_journal_row(found[0])) if found else None
+    """Return the JSON of the input of the run with a key; None if the run no longer exists."""
+    first_events = rows("events_of_run", (key, 0, 1))
+    return input_in(rows, event_in_journal_row(first_events[0])) if first_events else None
 
 
 def input_in(rows: Rows, started: Event) -> bytes:
-    """Return the JSON of the input in the first event of a run."""
+    """Return the JSON of the input in a run's first event. A large input is read with `rows`, unless it is attached."""
     text = started.value or "null"
     if isinstance(text, Large):
         return text.data
@@ -197,7 +226,10 @@ def input_in(rows: Rows, started: Event) -> bytes:
 
 
 def last_successor(find: Callable[[str], RunState | None], run_id: str) -> RunState | None:
-    """Return the last run in a run's chain of successors, or the run itself; None if it does not exist."""
+    """Follow a run's retries and forks to the newest one, and return that run.
+
+    A run without a successor is returned itself. None means that the run does not exist.
+    """
     newest, following = None, find(run_id)
     while following is not None:
         newest = following

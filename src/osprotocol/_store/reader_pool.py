@@ -1,4 +1,9 @@
-"""`ReaderPool`: runs reads where they delay no run, which is off the event loop unless they are quick."""
+"""`ReaderPool`: runs reads on threads, so that a slow query does not block the event loop and its runs.
+
+A *read* is a function that takes a `Reader`. A read of a few rows from SQLite takes microseconds, and runs directly on
+the loop instead. On PostgreSQL, small reads that are requested at the same time form a *batch*, which shares one
+snapshot and its round trips.
+"""
 
 from __future__ import annotations
 
@@ -17,44 +22,52 @@ from osprotocol.errors import EngineClosedError, OSProtocolError
 T = TypeVar("T")
 
 _MOST = 4
-"""Statistics and the audit check take seconds, and each runs one at a time. That leaves two for other reads."""
+"""The maximum number of concurrent reads. Statistics and the audit check take seconds, and only one of each runs at a
+time, which leaves two threads for other reads."""
 _MOST_BATCHES = 2
+"""The maximum number of concurrent batches. Further reads wait, and form the next batch."""
 _ROUNDS = 8
-"""A shared read that takes more round trips starts again alone, so that it delays no others."""
+"""A read that needs more round trips than this leaves its batch and starts again alone, so that it delays no others."""
 
 
 class _WaitingRead(NamedTuple):
     """A read that waits for the next batch."""
 
     query: Callable[[Reader], Any]
-    needs: Sequence[Need]  # the queries that are known beforehand, which the batch fetches together
+    needs: Sequence[Need]  # the queries that are known in advance, which the batch fetches together
 
 
 class _ReadOutcome(NamedTuple):
-    """What a read returned or raised. Both are None for a read that nothing awaited any more."""
+    """What a read returned or raised. Both fields are None for a read that was skipped because nothing awaited it."""
 
     result: Any = None
     error: Exception | None = None
 
 
 class ReaderPool:
-    """Runs the reads of one event loop: at most `_MOST` at once, and the others in order.
+    """Runs the reads of one event loop: up to `_MOST` at once, and further ones in order of arrival.
 
-    On a server, concurrent reads that give `needs` share a snapshot, under the rule of `Reader.together`. They must be
-    small. The needs are the queries that are known beforehand, if any.
+    Passing `needs` to a method allows the read to join a batch. The needs are the queries that the read is known to
+    make, each a name with its arguments, and the list may be empty. Such a read must be small. It is also interrupted
+    and started again after each round trip, so it must change nothing before its last query.
 
     Args:
         store: opens one connection for each concurrent read.
-        new_thread: returns the given number of threads.
+        new_thread: creates the pool's threads, given their maximum number.
+
+    Attributes:
+        answered: counts the reads that the threads have finished. The test client uses it to detect activity.
     """
 
     def __init__(self, store: Store, new_thread: Callable[[int], DatabaseThread]) -> None:
         self._store = store
         self._threads = new_thread(_MOST)
+        # Its attribute `future` is the future of the read that the current thread is running.
         self._own = threading.local()
         self._free: list[Reader] = []
         self._pending: set[asyncio.Future[Any]] = set()
         self._waiting: dict[asyncio.Future[Any], _WaitingRead] = {}
+        # One token for each running batch.
         self._batches: set[object] = set()
         self._closed = False
         self._errors = ErrorLog()
@@ -70,7 +83,7 @@ class ReaderPool:
         return await self._enqueue(query, needs)
 
     async def read_small(self, query: Callable[[Reader], T], needs: Sequence[Need] | None = None) -> T:
-        """As `read`, for a read of a few rows. Where that takes microseconds, it runs at once on the event loop."""
+        """Run a function that reads a few rows: directly on the event loop for SQLite, and otherwise like `read`."""
         if self._store.is_local:
             return query(self._store.loop_reader)
         return await self._enqueue(query, needs)
@@ -83,9 +96,14 @@ class ReaderPool:
         is_long: bool = False,
         needs: Sequence[Need] | None = None,
     ) -> None:
-        """As `read_small`, or `read` if `is_long`, without awaiting: `on_result` gets the result or the error.
+        """Start a read without awaiting it.
 
-        It may be called before this returns.
+        Args:
+            query: the read.
+            on_result: called on the event loop with the result and None, or with None and the error. It may be called
+                before this method returns.
+            is_long: always use a thread, like `read`. The default is to behave like `read_small`.
+            needs: the queries that are known in advance; None if the read must not join a batch.
         """
 
         def failed(error: BaseException) -> None:
@@ -104,13 +122,14 @@ class ReaderPool:
             self._enqueue(query, needs).add_done_callback(done)
             return
         try:
-            found = query(self._store.loop_reader)
+            result = query(self._store.loop_reader)
         except OSProtocolError as error:
             failed(error)
         else:
-            on_result(found, None)
+            on_result(result, None)
 
     def _enqueue(self, query: Callable[[Reader], T], needs: Sequence[Need] | None) -> asyncio.Future[T]:
+        """Hand a read to a thread or to the next batch, and return the future of its result."""
         if self._closed:
             raise EngineClosedError()
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
@@ -128,32 +147,40 @@ class ReaderPool:
         self._threads.do(lambda: self._read(query, future), lambda outcome: self._resolve(future, outcome))
 
     def _start_batch(self) -> None:
+        """Run all waiting reads on one thread and in one snapshot, unless too many batches are running."""
         if self._closed or not self._waiting or len(self._batches) == _MOST_BATCHES:
             return
         batch, self._waiting, loop = self._waiting, {}, asyncio.get_running_loop()
         outcomes: dict[asyncio.Future[Any], _ReadOutcome] = {}
-        durable, token = set[object](), loop.create_future()
+        # The token stands for the whole batch in `_read`. It never completes, so the batch is never aborted.
+        needing_standby, token = set[object](), loop.create_future()
         self._batches.add(token)
 
         def read_one(reader: Reader, future: asyncio.Future[Any]) -> None:
             query, needs = batch[future]
+            # Reset the flag, to find out whether this particular read calls `require_durable`.
             reader.must_confirm = False
             try:
                 reader.fetch(needs)
                 outcomes[future] = _ReadOutcome(query(reader))
                 if reader.must_confirm:
-                    durable.add(future)
+                    needing_standby.add(future)
             except Exception as error:  # noqa: BLE001 - it is passed to the caller
                 outcomes[future] = _ReadOutcome(error=error)
 
         def read(reader: Reader) -> None:
             with suppress(OSProtocolError):  # the unfinished reads run alone, so that each gets its own error
-                reader.together(lambda one: None if one.done() else read_one(reader, one), list(batch), _ROUNDS)
-            reader.must_confirm = bool(durable)
-            if durable:  # the others do not wait for a standby
-                loop.call_soon_threadsafe(settle, [one for one in batch if one not in durable], None)
+                reader.together(
+                    lambda waiting: None if waiting.done() else read_one(reader, waiting), list(batch), _ROUNDS
+                )
+            reader.must_confirm = bool(needing_standby)
+            if needing_standby:  # the snapshot's end may wait for a standby, so answer the other reads before that
+                loop.call_soon_threadsafe(
+                    settle, [waiting for waiting in batch if waiting not in needing_standby], None
+                )
 
         def settle(futures: list[asyncio.Future[Any]], error: Exception | None) -> None:
+            """Resolve the finished reads among `futures`, and restart the others alone. Runs on the event loop."""
             for future in futures:
                 query = batch.pop(future).query
                 if future in outcomes:
@@ -177,7 +204,7 @@ class ReaderPool:
         except Exception as error:  # noqa: BLE001 - it is passed to the caller
             return _ReadOutcome(error=error)
         finally:
-            self._own.future = None  # or the thread would keep it alive until its next read
+            self._own.future = None  # otherwise the thread would keep the result alive until its next read
             if reader is not None:
                 self._free.append(reader)
 
@@ -189,7 +216,7 @@ class ReaderPool:
             return self._store.open_reader(self._is_abandoned)
 
     def _is_abandoned(self) -> bool:
-        """Return whether nothing awaits this thread's current read any more."""
+        """Return whether the calling thread's current read is no longer awaited."""
         future = getattr(self._own, "future", None)
         return future is not None and future.done()
 

@@ -1,4 +1,9 @@
-"""`DatabaseThread`: runs blocking database work off the event loop."""
+"""`DatabaseThread`: runs blocking database work off the event loop.
+
+The writer has one thread for its commits, and the reader pool has several. `ThreadPoolExecutor` does not fit, because
+it takes no more jobs once the main thread has ended, while other threads and `atexit` functions may still use the
+blocking client.
+"""
 
 from __future__ import annotations
 
@@ -12,24 +17,25 @@ from typing import Any, TypeAlias, TypeVar
 
 T = TypeVar("T")
 _Jobs: TypeAlias = "queue.SimpleQueue[Callable[[], None] | None]"
+"""The queue that the threads take their jobs from. None in the queue makes the threads end."""
 
 
 class DatabaseThread:
-    """Runs jobs on one thread in order, or on several concurrently, and reports each result to the loop.
-
-    `ThreadPoolExecutor` takes no more jobs once the main thread has ended, while other threads and `atexit` functions
-    may still use the blocking client.
+    """Runs jobs on one thread in order, or on several concurrently, and reports each result to the event loop.
 
     Args:
-        most: the number of threads. Each starts only when a job finds no other one free.
+        max_threads: the maximum number of threads. A thread is started only when a job finds no free one.
     """
 
-    def __init__(self, most: int = 1) -> None:
+    def __init__(self, max_threads: int = 1) -> None:
         self._loop = asyncio.get_running_loop()
-        self._most = most
+        self._most = max_threads
         self._jobs: _Jobs = queue.SimpleQueue()  # looked up now, because gevent may have replaced it
+        # Each thread, with a future that completes when the thread ends.
         self._threads: list[tuple[threading.Thread, asyncio.Future[None]]] = []
-        self._unfinished: list[None] = []  # as a counter that any thread may change
+        self._unfinished: list[None] = []  # a thread-safe counter, with one element for each unfinished job of `do`
+        # End the threads if this object is garbage collected without `close`, but not at exit, when `atexit` functions
+        # may still need them.
         self._stop = weakref.finalize(self, self._jobs.put, None)
         self._stop.atexit = False
 
@@ -41,7 +47,7 @@ class DatabaseThread:
         self._threads.append((thread, ended))
 
     def do(self, job: Callable[[], T], done: Callable[[T], None]) -> None:
-        """Queue a job, which must not raise. `done` is called on the loop with its result."""
+        """Queue a job, which must not raise. `done` is called on the event loop with the job's result."""
         if not self._stop.alive:
             raise RuntimeError("the database threads have ended")
 
@@ -58,11 +64,16 @@ class DatabaseThread:
         self._jobs.put(work)
 
     def call(self, job: Callable[[], T]) -> T | None:
-        """Wait for a job without the loop, from any other thread, after `start`. None if the threads have ended.
+        """Run a job on the database thread, block until it has finished, and return its result or raise its error.
 
-        A signal handler may raise at any point of this. The job then runs whole or not at all.
+        This is for threads other than the event loop's, and `start` must have been called. A signal handler may raise
+        in the caller at any point, and the job still runs either completely or not at all.
+
+        Returns:
+            The job's result; None if the threads have ended, and the job did not run.
         """
-        ticket = threading.Lock()  # taken by the thread to begin, or by the caller to withdraw
+        # Whoever takes this lock first decides: the database thread to run the job, or the caller to withdraw it.
+        ticket = threading.Lock()
         outcomes: queue.SimpleQueue[tuple[T | None, BaseException | None]] = queue.SimpleQueue()
 
         def work() -> None:
@@ -73,7 +84,7 @@ class DatabaseThread:
                     outcomes.put((None, error))
 
         self._jobs.put(work)
-        may_be_too_late = not self._stop.alive  # checked afterward, since `close` may come at any time
+        may_be_too_late = not self._stop.alive  # checked after the put, since `close` may come at any time
         if may_be_too_late and ticket.acquire(blocking=False):
             return None
         result, error = outcomes.get()
@@ -83,7 +94,8 @@ class DatabaseThread:
 
     async def close(self) -> None:
         """Finish the queued jobs, and end the threads."""
-        if self._stop.detach() is not None:  # calling it would do nothing while the process exits
+        # Calling the finalizer would do nothing while the process exits, so detach it and do its work here.
+        if self._stop.detach() is not None:
             self._jobs.put(None)
         for thread, ended in self._threads:
             await asyncio.shield(ended)
@@ -91,14 +103,16 @@ class DatabaseThread:
 
 
 def _work(jobs: _Jobs, ended: asyncio.Future[None]) -> None:
+    """Run jobs until the queue yields None. This is the main function of each thread."""
     while (job := jobs.get()) is not None:
-        with suppress(Exception):  # against the rule of `do`; the later jobs still need this thread
+        with suppress(Exception):  # a job must not raise, but if one does, later jobs still need this thread
             job()
         del job  # an idle thread must not keep the engine alive
-    jobs.put(None)  # for the next thread
+    jobs.put(None)  # pass the stop signal on to the next thread
     _report(ended.get_loop(), ended.set_result, None)
 
 
 def _report(loop: asyncio.AbstractEventLoop, done: Callable[[Any], None], outcome: Any) -> None:
+    """Schedule a callback on the event loop, from another thread."""
     with suppress(RuntimeError):  # the loop was closed without leaving the client's block
         loop.call_soon_threadsafe(done, outcome)

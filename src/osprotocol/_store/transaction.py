@@ -1,7 +1,18 @@
-"""`Transaction`: decides the commands of any number of runs against exact state, and writes them together.
+"""`Transaction`: decides commands for any number of runs, and writes all their changes in one commit.
 
-An operation's changes are staged first, so a rejected operation leaves nothing behind while the others of its group
-commit succeed.
+The `Writer` collects *operations* (units of work, such as a start, a vote or a step's record) into a *batch*, and the
+store runs the whole batch in one transaction (group commit). A rejected operation must not affect the others, so its
+changes pass through three stages:
+
+1. *Staged*: `apply` has decided a command, and later reads of states see the result. `drop` can still discard it.
+2. *Kept*: the operation has succeeded, and `keep` has made its changes part of the transaction.
+3. *Written*: the store's subclass has sent the kept changes to the database.
+
+SQL that is run with `execute` bypasses these stages, and only a `savepoint` undoes it. Queries are passed by the names
+that they have in the ``sql`` folders, and they do not see staged or kept changes.
+
+On PostgreSQL each read is a round trip, so an operation may first get *dry runs*: calls on a throwaway transaction that
+only discover its reads, which are then fetched together. After a conflict, the whole batch also runs again.
 """
 
 from __future__ import annotations
@@ -60,7 +71,7 @@ from osprotocol.errors import CorruptDatabaseError, DuplicateRequestError, RunNo
 T = TypeVar("T")
 R = TypeVar("R")
 REPLY_KEPT_US = 24 * 3_600_000_000
-"""How long an Idempotency-Key is remembered."""
+"""How long the ``Idempotency-Key`` of an HTTP request is remembered. In this module it is called a *reply key*."""
 _PART_BYTES = 262_144
 """The size of one row of a large value. Code that streams the value holds one part at a time."""
 SHORT_JOURNAL_EVENTS = 100
@@ -69,10 +80,12 @@ _FIRST_COLUMN = 0
 
 
 class Operation:
-    """Work to do in a transaction, and a callback for its outcome.
+    """A unit of work to run in a transaction, with a callback for its outcome.
 
     Attributes:
-        force_sync: a person's decision or a start: synced to the disk even at durability ``normal``.
+        error: why the operation was rejected or its batch failed; None after a success.
+        result: what `run` returned.
+        force_sync: sync the commit to disk even at durability ``normal``. Starts and people's decisions set this.
     """
 
     __slots__ = ("error", "result")
@@ -82,21 +95,27 @@ class Operation:
 
     @property
     def sequence(self) -> object:
-        """What it has in common with the operations that it builds on; None if it must not get a dry run."""
+        """An object that this operation shares with the earlier operations that it depends on.
+
+        A store may reorder a batch to share round trips, but operations with the same sequence stay in order. None
+        means that the operation gets no dry runs, and runs after everything that was queued before it.
+        """
         return None
 
     def run(self, transaction: Transaction) -> Any:
-        """Do the work. Raising rejects the operation."""
+        """Do the work and return its result. An exception rejects the operation. This may be called more than once."""
 
     def finished(self) -> None:
-        """Handle the outcome, on the event loop, after the operation was committed or rejected."""
+        """Handle `result` or `error`. Called on the event loop after the operation was committed or rejected."""
 
 
 class FunctionOperation(Operation):
-    """An operation made of a function and an optional callback for its outcome.
+    """An operation that calls a function.
 
     Args:
-        is_pure: the function changes nothing outside of the transaction, so it may get dry runs.
+        function: does the work in the transaction.
+        done: called with the operation after it was committed or rejected.
+        is_pure: the function changes nothing outside the transaction, so it may get dry runs.
     """
 
     __slots__ = ("_done", "_function", "_is_pure")
@@ -123,10 +142,13 @@ class FunctionOperation(Operation):
 
 
 class Grouped(NamedTuple):
-    """Returned by an operation that leaves its work to one call for all of its kind, after the other operations.
+    """A result with which an operation defers its work, so that one call does it for many operations.
+
+    After all operations of the batch have run, `Transaction.run_grouped` calls each distinct function once.
 
     Attributes:
-        function: takes the transaction and all items, and returns a result or an exception for each.
+        function: takes the transaction and all items, and returns a result or an exception for each item.
+        item: this operation's element in the list of items.
     """
 
     function: Callable[[Transaction, list[Any]], Sequence[Any]]
@@ -134,82 +156,105 @@ class Grouped(NamedTuple):
 
 
 class Change(NamedTuple):
-    """What a commit did to one run."""
+    """What a commit did to one run: the run's new state, and the events that were appended to its journal."""
 
     state: RunState
     events: list[Event]
 
 
 _ANSWERING = (Vote, Respond, Delegate, Reassign)
+"""The commands that answer a request, or change who may answer it."""
 _ABOUT_PEOPLE = (*_ANSWERING, AddStarters)
+"""The commands that need facts about users and groups, which `with_eligibility` adds because `decide` cannot read."""
 _NAMING = (*_ANSWERING, Deliver, RefuseAnswer, CarryOver, ReuseRequest)
-"""The commands that name a request, which is then loaded even if it is closed."""
+"""The commands that have a `request_id`. That request is loaded with the run even if it is closed."""
 
 
 class Cache(Protocol):
-    """The runs that this process owns, by key."""
+    """The states of the runs that a transaction need not load, normally those that this process owns."""
 
     @property
     def get(self) -> Callable[[int], RunState | None]:
-        """Returns the run's state; None if this process does not own it."""
+        """A function that returns the state of the run with a key; None if the run is not cached."""
 
 
 class _Reply(NamedTuple):
-    """What is remembered under an Idempotency-Key, to answer a repeated request."""
+    """What is stored under a reply key, to answer a repeated HTTP request."""
 
-    digest: str  # of the request, to tell a repetition from another request with the same key
+    digest: str  # of the HTTP request, to distinguish a repetition from another request with the same key
     run: str | None  # the id of the run to answer with
 
 
 def _data_of(text: str) -> bytes | None:
+    """Return the large value that is attached to a record's text; None if the text has none attached."""
     return text.data if isinstance(text, Large) else None
 
 
 class Transaction(ABC):
-    """The view of the store while a batch of operations commits. It must not be used afterwards.
+    """The view of the database that the operations of one batch share. It must not be used after the commit.
 
-    Each store has its own subclass, which knows the named queries.
+    This class tracks the changes in memory. Each store has a subclass that executes the queries and writes the rows.
+
+    A value over 64 KiB (a *large value*) is stored once, under its digest. The table ``large_uses`` lists its
+    *holders*: the keys of the runs that use it, and the negated keys of messages. The value is deleted with its last
+    holder.
+
+    Attributes:
+        now: the instant of the commit. A bulk action advances it between its runs.
+        replies_since: reply keys that were stored before this instant have expired.
+        claimed: the runs that the worker has claimed in this transaction, each with the events that the claim read.
+        changed_queues: the queues of limits from which a run may have to be admitted before the commit. The value is
+            False if only new runs have joined the queue.
+        paused_runs: the engine's cache of the paused queues and workflows; None until it is first needed.
+        rated_claims: the keys of the rate-limited runs that the worker has chosen. They are claimed last, when all the
+            commit's queues can be locked in order.
+        stored_starts: the engine's cache of the start times that count toward rate limits, by query and arguments.
+        item_errors: a description and the error of each item that failed in `isolated` or `try_apply`. The engine logs
+            them.
     """
 
     damages: tuple[type[Exception], ...] = (UnicodeDecodeError,)
-    """The errors that reading a damaged row raises."""
+    """The exception types that reading a damaged row raises."""
     failures: tuple[type[Exception], ...] = (StoreError,)
-    """The errors that fail the whole batch, and not only the operation that raised them."""
+    """The exception types that fail the whole batch, and not only the operation that raised them."""
     rejections: tuple[type[Exception], ...] = ()
     """The `failures` that are caused by the written data, and not by the state of the database."""
     is_dry = False
-    """It only looks for the reads of an operation, which must then change nothing outside of it."""
+    """Whether this is a dry run or a preview. Nothing is stored, so an operation must have no outside effects."""
     step_queues: object = None
-    """The queues of steps that it has opened, which the engine stores as its last step."""
+    """The engine's working copy of the queues of limited steps, which it stores before the commit; None if unused."""
     step_limit_due_at: int | None = None
-    """The earliest timer that it has set for one of them."""
+    """The earliest timer that this transaction has set for a queue of limited steps."""
     may_affect_step_waits = False
-    """It has changed the row of a run whose steps may wait for a limit."""
+    """Whether this transaction has changed the row of a run whose steps may be waiting for a limit."""
     _staged_logs: tuple[LogRow, ...] = ()
 
     def __init__(self, cache: Cache, now: int) -> None:
-        self.now = now  # a bulk action advances it between its runs
+        self.now = now
         self.replies_since = now - REPLY_KEPT_US
         # `claimed`, `_rows` and `_undo` hold plain tuples, because every claim or step adds one.
-        self.claimed: list[tuple[RunState, list[Event]]] = []  # each run, with the events that its claim has read
+        self.claimed: list[tuple[RunState, list[Event]]] = []
         self._cache = cache
         self._runs: dict[int, DirtyRun] = {}
+        # The states as they were read from the database, before any change.
         self._loaded: dict[int, RunState] = {}
-        self._rows: list[tuple[int, Event]] = []  # the new events in order, each after its run's key
+        self._rows: list[tuple[int, Event]] = []  # the new events in order, as (run key, event)
+        # The kept changes of requests, by key. These, logs, audit records and replies each have a staged counterpart.
         self._requests: dict[int, RequestState] = {}
         self._logs: list[LogRow] = []
-        # The changes of the current operation, to undo them if it is rejected. Each has the run, and then the run's
-        # earlier state (None if it had no change yet), number of events and `is_rewritten`.
+        # The undo log of the staged changes. Each entry has the dirty run, and what to restore in it: its state (None
+        # if the run was not dirty yet), its number of events, and `is_rewritten`.
         self._undo: list[tuple[DirtyRun, RunState | None, int, bool]] = []
         self._staged_requests: list[RequestState] = []
         self._audit: list[AuditRecord] = []
         self._staged_audit: list[AuditRecord] = []
         self._replies: dict[str, _Reply] = {}
         self._staged_replies: dict[str, _Reply] = {}
-        self.changed_queues: dict[str, bool] = {}  # False if runs have only joined it
-        self.paused_runs: object = None  # read once for all queues
-        self.rated_claims: list[int] = []  # claimed last, when all the commit's queues can be locked in order
-        self.stored_starts: dict[tuple[object, ...], list[int]] = {}  # read once for all runs in a queue
+        self.changed_queues: dict[str, bool] = {}
+        self.paused_runs: object = None
+        self.rated_claims: list[int] = []
+        self.stored_starts: dict[tuple[object, ...], list[int]] = {}
+        # The dirty runs that are or were in each limit's queue. The inner dictionaries are ordered sets of run keys.
         self._keys_by_queue: dict[str, dict[int, None]] = {}
         self._has_large = False
         self.item_errors: list[tuple[str, Exception]] = []
@@ -217,13 +262,15 @@ class Transaction(ABC):
     # ------------------------------------------------------------------ reading
 
     def state(self, key: int, request_id: str | None = None) -> RunState:
-        """Return the run's exact state, with its open requests and the named one.
+        """Return a run's state with its open requests, including the changes of this transaction.
+
+        If `request_id` is given, the state also includes that request even if it is closed.
 
         Raises:
-            RunNotFoundError: there is no such row.
+            RunNotFoundError: no run has that key.
         """
-        altered = self._runs.get(key)
-        state = self._cache.get(key) if altered is None else altered.state
+        dirty = self._runs.get(key)
+        state = self._cache.get(key) if dirty is None else dirty.state
         if state is None:
             state = self._loaded.get(key) or self._load(key)
             if state is None:
@@ -232,31 +279,35 @@ class Transaction(ABC):
         elif state.open_requests and not state.requests:
             state = self._with_requests(state, None)
         if request_id is not None and all(request.id != request_id for request in state.requests):
-            named = [request for request in self._requests.values() if request.id == request_id]
-            if named:
-                state = state.but(requests=(*state.requests, named[0]))
+            # A request that this transaction has already changed needs no query.
+            changed_requests = [request for request in self._requests.values() if request.id == request_id]
+            if changed_requests:
+                state = state.but(requests=(*state.requests, changed_requests[0]))
             else:
                 state = self._with_requests(state, request_id)
         return state
 
     def find_keyed(self, workflow: str, idempotency_key: str) -> RunState | None:
-        """Return the newest run of a workflow with that idempotency key; None if there is none."""
-        new = (altered.state for altered in reversed(self._runs.values()) if altered.is_new)
-        found = next((one for one in new if (one.workflow, one.idempotency_key) == (workflow, idempotency_key)), None)
-        return found or self._find("load_run_by_key", workflow, idempotency_key)
+        """Return the newest run of a workflow with an idempotency key, even one just started; None if there is none."""
+        new_states = (dirty.state for dirty in reversed(self._runs.values()) if dirty.is_new)
+        match = next(
+            (run for run in new_states if (run.workflow, run.idempotency_key) == (workflow, idempotency_key)), None
+        )
+        return match or self._find("load_run_by_key", workflow, idempotency_key)
 
     def state_if_any(self, key: int) -> RunState | None:
-        """As `state`, but return None if there is no such row."""
+        """Return a run's state as `state` does, or None if no run has that key."""
         try:
             return self.state(key)
         except RunNotFoundError:
             return None
 
     def find(self, run_id: str) -> RunState | None:
-        """Return the run with that id, as this transaction leaves it; None if there was none before it."""
+        """Return the current state of the run with an id; None if the run did not exist before this transaction."""
         return self._find("load_run_by_id", run_id)
 
     def _find(self, query: str, *arguments: str) -> RunState | None:
+        """Return the current state of the first run that a query finds; None if it finds none."""
         rows = self.rows(query, *arguments)
         return self.state(rows[0][RUN_KEY]) if rows else None
 
@@ -267,30 +318,37 @@ class Transaction(ABC):
         state = run_of_row(rows[0])
         return self._with_requests(state, None) if state.open_requests else state
 
-    def _with_requests(self, state: RunState, named: str | None) -> RunState:
-        rows = self.rows("open_requests", state.key, named)
-        known = {request.key: request for request in map(RequestState._make, rows)}
+    def _with_requests(self, state: RunState, request_id: str | None) -> RunState:
+        """Return a copy of a state with its open requests, and with the request `request_id` even if that is closed."""
+        rows = self.rows("open_requests", state.key, request_id)
+        request_by_key = {request.key: request for request in map(RequestState._make, rows)}
         for request in (*self._requests.values(), *self._staged_requests):
             if request.run == state.key:
-                known[request.key] = request
-        kept = [known[key] for key in sorted(known) if known[key].is_open or known[key].id == named]
-        return state.but(requests=tuple(kept))
+                request_by_key[request.key] = request
+        requests = [
+            request_by_key[key]
+            for key in sorted(request_by_key)
+            if request_by_key[key].is_open or request_by_key[key].id == request_id
+        ]
+        return state.but(requests=tuple(requests))
 
     def requests(self, key: int) -> list[RequestState]:
         """Return every request of a run, including those of this transaction, oldest first."""
-        known = {request.key: request for request in map(RequestState._make, self.rows("requests_of_run", key))}
+        request_by_key = {
+            request.key: request for request in map(RequestState._make, self.rows("requests_of_run", key))
+        }
         for request in (*self._requests.values(), *self._staged_requests):
             if request.run == key:
-                known[request.key] = request
-        return [known[number] for number in sorted(known)]
+                request_by_key[request.key] = request
+        return [request_by_key[request_key] for request_key in sorted(request_by_key)]
 
     def waits_for(self, topic: str) -> list[RequestState]:
-        """Return the open requests that wait for a topic, including those of this transaction, oldest first."""
-        known = {request.key: request for request in map(RequestState._make, self.rows("waits_for", topic))}
+        """Return the open requests that wait for a message on a topic, including new ones, oldest first."""
+        request_by_key = {request.key: request for request in map(RequestState._make, self.rows("waits_for", topic))}
         for request in (*self._requests.values(), *self._staged_requests):
             if request.topic == topic:
-                known[request.key] = request
-        return [known[key] for key in sorted(known) if known[key].is_open]
+                request_by_key[request.key] = request
+        return [request_by_key[key] for key in sorted(request_by_key) if request_by_key[key].is_open]
 
     def journal(self, key: int) -> list[Event]:
         """Return every event of a run's current chapter, including those of this transaction.
@@ -298,22 +356,24 @@ class Transaction(ABC):
         Raises:
             CorruptDatabaseError: a row cannot be read or does not match its checksum, or a number is missing.
         """
-        altered, state = self._runs.get(key), self.state(key)
-        first = state.chapter
-        events = [] if altered is None else [event for event in altered.events if event.number >= first]
-        if not events or events[0].number != first:
-            events = self._stored_journal(key, first) + events
-        last = first + len(events) - 1
-        if last != state.event:
-            raise CorruptDatabaseError(f"journal of run {key}", f"records after number {last} are missing")
+        dirty, state = self._runs.get(key), self.state(key)
+        first_number = state.chapter
+        events = [] if dirty is None else [event for event in dirty.events if event.number >= first_number]
+        # A chapter that began in this transaction has no stored events to read.
+        if not events or events[0].number != first_number:
+            events = self._stored_journal(key, first_number) + events
+        last_number = first_number + len(events) - 1
+        if last_number != state.event:
+            raise CorruptDatabaseError(f"journal of run {key}", f"records after number {last_number} are missing")
         return events
 
     def _stored_journal(self, key: int, first: int) -> list[Event]:
+        """Read a run's stored events from the number `first` on, and verify their checksums and numbers."""
         events: list[Event] = []
         try:
-            for _, run, *columns, stored in self.iter_rows("events_of_run", key, first - 1, ALL_ROWS):
+            for _, run, *columns, stored_checksum in self.iter_rows("events_of_run", key, first - 1, ALL_ROWS):
                 event = event_of_row(columns)
-                if checksum(run, columns) != stored or event.number != first + len(events):
+                if checksum(run, columns) != stored_checksum or event.number != first + len(events):
                     raise CorruptDatabaseError(f"journal of run {key}", f"record {event.number} is damaged")
                 events.append(event)
         except self.damages as error:
@@ -332,22 +392,25 @@ class Transaction(ABC):
 
     @abstractmethod
     def change_many(self, query: str, rows: Iterable[Sequence[object]]) -> None:
-        """As `execute`, once for each row of arguments."""
+        """Execute a named query that writes, once for each row of arguments. It may be deferred as in `execute`."""
 
     def try_execute(self, query: str, *arguments: object) -> bool:
-        """Write now, and return whether a row has changed. This takes a round trip that no other operation shares."""
+        """Execute a named query that writes, at once, and return whether it changed a row.
+
+        This takes a round trip that no other operation shares, so prefer `execute`.
+        """
         return self.try_each(query, [arguments])[0]
 
     @abstractmethod
     def try_each(self, query: str, rows: Sequence[Sequence[object]]) -> list[bool]:
-        """As `try_execute`, for each row of arguments, in one round trip."""
+        """Execute a query for each row of arguments in one round trip, and return whether each changed a row."""
 
     @abstractmethod
     def expect(self, query: str, *arguments: object) -> None:
-        """Name a read that the operation will probably make, so that it joins the next round trip."""
+        """Announce a read that the operation will probably make, so that it can join the next round trip."""
 
     def for_each(self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
-        """Call a function for each item. A store may add dry runs, so that the calls share their round trips."""
+        """Call a function for each item, and return the results. A store may add dry runs to share round trips."""
         return [function(self, item) for item in items]
 
     @abstractmethod
@@ -356,26 +419,30 @@ class Transaction(ABC):
 
     @abstractmethod
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
-        """Run a query for many arguments at once, on a store where each would be a round trip.
+        """Run a query for many sets of arguments in one round trip, and cache the rows for later reads.
 
-        Returns the rows that this read. They are cached until a write affects them, or a new `lock` is taken.
+        The rows stay cached until a write affects them or a new `lock` is taken.
+
+        Returns:
+            The rows that this call has read. They are only a hint for further prefetching: cached rows are left out,
+            and a store without round trips reads nothing.
         """
 
     def preload(self, keys: Iterable[int]) -> None:
-        """Prefetch the states of some runs."""
+        """Prefetch the states of the runs with the given keys, unless they are in memory."""
         missing = (
             (key,) for key in keys if key not in self._runs and key not in self._loaded and not self._cache.get(key)
         )
         self.prefetch("load_run", missing)
 
     def preload_journals(self, states: Iterable[RunState]) -> None:
-        """Prefetch the stored part of the short journals of some runs that this transaction has changed."""
-        stored = (one for one in states if one.length <= SHORT_JOURNAL_EVENTS and not self._runs[one.key].is_new)
-        self.prefetch("events_of_run", ((state.key, state.chapter - 1, ALL_ROWS) for state in stored))
+        """Prefetch the stored events of those given runs whose journals are short. The runs must be dirty."""
+        short_runs = (run for run in states if run.length <= SHORT_JOURNAL_EVENTS and not self._runs[run.key].is_new)
+        self.prefetch("events_of_run", ((state.key, state.chapter - 1, ALL_ROWS) for state in short_runs))
 
     @abstractmethod
     def savepoint(self) -> AbstractContextManager[object]:
-        """Roll back the block's writes if it raises."""
+        """Return a context manager that rolls back the SQL writes of its block if the block raises."""
 
     def rows(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
         """Return the rows of a named query."""
@@ -386,11 +453,18 @@ class Transaction(ABC):
         return [row[_FIRST_COLUMN] for row in self.rows(query, *arguments)]
 
     def rare_keys(self, query: str, argument: str) -> list[int]:
-        """As `keys`, for a query that seldom finds any. A store may assume none, and retry the batch if wrong."""
+        """Return the first column of a query that seldom has rows.
+
+        To save a round trip, a store may return an empty list unread, check that in the commit, and run the batch again
+        if the assumption was wrong.
+        """
         return self.keys(query, argument)
 
     def assume_ready(self, predicted: RunState) -> bool:
-        """Return whether a `ReadyRuns.predicted` run can be claimed unread. A wrong prediction retries the batch."""
+        """Return whether the predicted state of a new run (`ReadyRuns.predicted`) may be claimed without a read.
+
+        The commit then checks the prediction, and the batch runs again if it was wrong.
+        """
         return False
 
     # ------------------------------------------------------------------ writing
@@ -405,93 +479,115 @@ class Transaction(ABC):
 
     @abstractmethod
     def next_message_key(self) -> int:
-        """Return the key for a message that is stored next. It is above all others of the topics that are locked."""
+        """Return the key for a new message. It is higher than the keys of all messages on the locked topics."""
 
     @abstractmethod
     def leave_tombstone(self, removed: int) -> None:
-        """Record that this transaction, which changes nothing else, deleted runs, so that other processes notice."""
+        """Write an event that says that `removed` runs were deleted, so that other processes notice the deletion.
+
+        The transaction must change nothing else.
+        """
 
     @abstractmethod
     def write(self) -> None:
-        """Send all kept changes to the store, inside the open transaction."""
+        """Send the kept changes to the database, without committing."""
 
     def apply(
         self,
         key: int | None,
         command: Command,
         request_id: str | None = None,
-        who: Acting | None = None,
+        actor: Acting | None = None,
         entries: Sequence[Entry] = (),
     ) -> Decision:
-        """Decide a command, and stage its changes and its follow-ups for parent and children.
+        """Decide a command, stage its changes and its audit record, and return the decision.
+
+        The follow-up commands for the run's parent and children are decided and staged too.
+
+        Args:
+            key: the run's key; None for a command that creates a run.
+            command: what to do.
+            request_id: a request to load even if it is closed. The default is the request that the command names.
+            actor: the person for whom a server acts; None for a caller that has opened the database directly.
+            entries: journal records to append before the command's own events.
 
         Raises:
-            DuplicateRequestError: `who` has a reply key that an earlier change has used.
-            RunError, UsageError: the command is rejected; nothing of this operation is kept.
+            DuplicateRequestError: an earlier change has used the reply key of `actor`.
+            RunError, UsageError: the command is rejected.
         """
         if request_id is None and isinstance(command, _NAMING):
             request_id = command.request_id
         if key is not None:
             state = self.state(key, request_id)
             if isinstance(command, _ABOUT_PEOPLE):
-                command = with_eligibility(self.rows, command, state, who, self.now)
+                command = with_eligibility(self.rows, command, state, actor, self.now)
             elif state.parent is not None and isinstance(command, Pause | Resume) and not command.following:
+                # `decide` sees only one run, so it must be given the gate that holds an ancestor, if any.
                 command = command._replace(gate_above=gate_above(state, self.state_if_any))
             decision = decide(state, command, self.now, entries)
         else:
             state, decision = None, decide(None, command, self.now)
             if not decision.state.key:
                 decision.state.key = self.next_run_key()
-        self._stage(decision, state, light=type(command) is Record and state is not None and not state.deaths)
+        # A `Record` normally only appends events. After a crash it also resets `deaths`, which is in the run's row.
+        self._stage(decision, state, may_skip_row=type(command) is Record and state is not None and not state.deaths)
         if decision.followups:
             self._follow(decision)
         if decision.events and decision.error is None:
-            record = record_of(self.now, command, decision.state.id, decision.reply, who, state)
+            record = record_of(self.now, command, decision.state.id, decision.reply, actor, state)
             if record is not None:
-                self._stage_audit(record, who)
+                self._stage_audit(record, actor)
         return decision
 
     def _follow(self, decision: Decision) -> None:
-        """Decide the follow-ups for parent and children, and theirs in turn."""
+        """Decide and stage the follow-up commands for a run's parent and children, and theirs in turn."""
         pending = [(decision.state, followup) for followup in decision.followups]
         while pending:
             source, followup = pending.pop(0)
-            for target in self._targets(source, followup.target):
-                state = self.state(target)
-                followed = decide(state, followup.command, self.now)
-                self._stage(followed, state)
-                pending.extend((followed.state, further) for further in followed.followups)
+            for target_key in self._targets(source, followup.target):
+                state = self.state(target_key)
+                target_decision = decide(state, followup.command, self.now)
+                self._stage(target_decision, state)
+                pending.extend((target_decision.state, further) for further in target_decision.followups)
 
     def audit(
         self,
         action: str,
-        who: Acting | None,
+        actor: Acting | None,
         run: str | None = None,
         detail: object = None,
         *,
         by: str = "",
-        made: str | None = None,
+        created_run: str | None = None,
     ) -> None:
-        """Stage an audit record for a change that is not a command. `by` is the actor if `who` is None.
+        """Stage an audit record for a change that is not a command.
 
-        `made` is the run that a repeated reply key is answered with, if that is not `run`.
+        Args:
+            action: the name of the change, such as ``run.retry``.
+            actor: the person for whom a server acts; None for a caller that has opened the database directly.
+            run: the id of the run that the change concerns, if any.
+            detail: further facts, which are stored as JSON.
+            by: the name to record if `actor` is None.
+            created_run: the id of the run to answer a repeated HTTP request with, if that is not `run`.
         """
-        by, via = (by, LOCAL) if who is None else (who.person, who.via)
-        self._stage_audit(AuditRecord(self.now, by, via, action, run, detail=encode(detail or {})), who, made)
+        by, via = (by, LOCAL) if actor is None else (actor.person, actor.via)
+        self._stage_audit(AuditRecord(self.now, by, via, action, run, detail=encode(detail or {})), actor, created_run)
 
-    def _stage_audit(self, record: AuditRecord, who: Acting | None, made: str | None = None) -> None:
+    def _stage_audit(self, record: AuditRecord, actor: Acting | None, created_run: str | None = None) -> None:
+        """Stage an audit record, and with it the actor's reply key, so that both are in the commit of the change."""
         self._staged_audit.append(record)
-        if who is not None and who.reply_key is not None and who.reply_key not in self._staged_replies:
-            self.check_reply(who)
-            self._staged_replies[who.reply_key] = _Reply(who.reply_digest, made or record.run)
+        # One operation may stage several records. Only the first checks and stores the key.
+        if actor is not None and actor.reply_key is not None and actor.reply_key not in self._staged_replies:
+            self.check_reply(actor)
+            self._staged_replies[actor.reply_key] = _Reply(actor.reply_digest, created_run or record.run)
 
-    def check_reply(self, who: Acting | None) -> None:
-        """Reject a second change under the same reply key.
+    def check_reply(self, actor: Acting | None) -> None:
+        """Check that no earlier change has used the actor's reply key, if the actor has one.
 
         Raises:
             DuplicateRequestError: an earlier change has used the key.
         """
-        key = None if who is None else who.reply_key
+        key = None if actor is None else actor.reply_key
         if key is None:
             return
         self.expect("find_reply", key, self.replies_since)
@@ -499,52 +595,64 @@ class Transaction(ABC):
             raise DuplicateRequestError(key)
 
     def _targets(self, source: RunState, target: str) -> list[int]:
+        """Return the keys of the runs that a follow-up is for: the ``parent``, or all unfinished ``children``."""
         if target == "parent":
             return [] if source.parent is None else [source.parent]
-        stored = self.keys("children", source.key)
-        self.preload(stored)
-        self.prefetch("children", ((key,) for key in stored))
-        fresh = [altered.state.key for altered in self._runs.values() if altered.state.parent == source.key]
-        return [key for key in dict.fromkeys((*stored, *fresh)) if not self.state(key).is_final]
+        stored_keys = self.keys("children", source.key)
+        self.preload(stored_keys)
+        # The children may pass the command on to their own children.
+        self.prefetch("children", ((key,) for key in stored_keys))
+        dirty_keys = [dirty.state.key for dirty in self._runs.values() if dirty.state.parent == source.key]
+        return [key for key in dict.fromkeys((*stored_keys, *dirty_keys)) if not self.state(key).is_final]
 
-    def _stage(self, decision: Decision, before: RunState | None, light: bool = False) -> None:
+    def _stage(self, decision: Decision, before: RunState | None, may_skip_row: bool = False) -> None:
+        """Stage a decision, and note in the undo log how to discard it.
+
+        Args:
+            decision: the result of a command.
+            before: the state on which the command was decided; None for a new run.
+            may_skip_row: the decision is not expected to change the run's row, which then need not be written.
+        """
         state, events = decision.state, decision.events
         key = state.key
-        altered = self._runs.get(key)
-        if altered is None:
-            altered = self._runs[key] = DirtyRun(state, before, state.event == len(events))
-            self._undo.append((altered, None, 0, False))
+        dirty = self._runs.get(key)
+        if dirty is None:
+            # The run is new if this decision has all of its events.
+            dirty = self._runs[key] = DirtyRun(state, before, state.event == len(events))
+            self._undo.append((dirty, None, 0, False))
         else:
-            self._undo.append((altered, altered.state, len(altered.events), altered.is_rewritten))
-            altered.state = state
-        # A light change only appends to the journal, unless it has spending (in the policy) or a step's retry.
-        keeps_row = light and before and state.policy is before.policy and state.retrying == before.retrying
-        if not keeps_row:
-            altered.is_rewritten = True
+            self._undo.append((dirty, dirty.state, len(dirty.events), dirty.is_rewritten))
+            dirty.state = state
+        # Even a step's record changes the row if it adds spending (which is stored in `policy`) or changes `retrying`.
+        skips_row = may_skip_row and before and state.policy is before.policy and state.retrying == before.retrying
+        if not skips_row:
+            dirty.is_rewritten = True
             if state.format >= STEP_LIMITS:
                 self.may_affect_step_waits = True
             former_queue = None if before is None else before.line
             if state.line is not None or former_queue is not None:
                 self._stage_queues(state, former_queue, is_new=before is None)
         for event in events:
-            altered.events.append(event)
+            dirty.events.append(event)
             self._rows.append((key, event))
             if has_large_value(event.value):
                 self._has_large = True
         if decision.requests:
             self._stage_requests(decision.requests)
-        if not keeps_row and state.ended_at is not None:
+        if not skips_row and state.ended_at is not None:
             self._stage_skipped_undos(state, before)
 
     def _stage_skipped_undos(self, ended: RunState, before: RunState | None) -> None:
+        """Stage a warning in the log of a run that has ended without running all the undos of its sagas."""
         was_in_saga = before is not None and before.saga is not None
         for text in describe_skipped_undos(ended, was_in_saga, self.journal):
             self._staged_logs += (LogRow(ended.key, self.now, "warning", text, ended.attempt),)
 
     def _stage_queues(self, state: RunState, former_queue: str | None, *, is_new: bool) -> None:
-        """Note the queue that a run is in and one that it has left, and whether they may have a run to admit."""
+        """Note the limit's queue that a run is in and the one that it has left, so that waiting runs get admitted."""
         if state.line is not None:
             self._keys_by_queue.setdefault(state.line, {})[state.key] = None
+            # Either the run waits for a slot, or it has ended and freed its slot.
             holds_no_slot = state.placed_at is None or state.ended_at is not None
             if holds_no_slot:
                 self.changed_queues[state.line] = not is_new or self.changed_queues.get(state.line, False)
@@ -559,7 +667,11 @@ class Transaction(ABC):
                 self._has_large = True
 
     def try_apply(self, key: int, command: Command) -> bool:
-        """As `apply`, for one run of many. Returns False if it fails for this run, which does not affect the others."""
+        """Apply a command to one run of many, and return whether that succeeded.
+
+        A success keeps everything that is staged, and a failure discards it. Only an error that `fails_whole_batch` is
+        raised.
+        """
         try:
             self.apply(key, command)
         except Exception as error:  # noqa: BLE001 - one run must not keep the others waiting
@@ -570,7 +682,11 @@ class Transaction(ABC):
 
     @contextmanager
     def isolated(self, problem: str) -> Iterator[None]:
-        """Isolate one item of many: if the block raises, drop what it staged, and only log the error."""
+        """Run the block for one item of many, so that an error in it does not affect the other items.
+
+        Earlier staged changes are kept first. If the block raises, its staged changes are discarded, and an unexpected
+        error is logged with `problem` as the message. Only an error that `fails_whole_batch` is raised.
+        """
         self.keep()
         try:
             yield
@@ -580,10 +696,11 @@ class Transaction(ABC):
             self.keep()
 
     def fails_whole_batch(self, error: Exception) -> bool:
-        """Return whether an error is one of the `failures`, other than damage to the current item."""
+        """Return whether an error must fail the batch. Damaged data fails only the item that reads it."""
         return isinstance(error, self.failures) and not isinstance(error, CorruptDatabaseError)
 
     def _drop_item(self, problem: str, error: Exception) -> None:
+        """Discard the staged changes of a failed item, and note its error unless that is an ordinary rejection."""
         if self.fails_whole_batch(error):
             raise error
         self.drop()
@@ -591,19 +708,23 @@ class Transaction(ABC):
             self.item_errors.append((problem, error))
 
     def log(self, row: LogRow) -> None:
-        """Add a line to a run's log."""
+        """Add a line to a run's log. The line is not staged, so `drop` does not discard it."""
         self._logs.append(row)
 
     def annotate(self, request: RequestState, message: str | None) -> None:
-        """Set the message of a closed request. It is written with an event or a line of the log."""
+        """Stage a new `message` for a closed request.
+
+        The caller must also add an event or a log line, because a changed request alone does not count for `has_rows`.
+        """
         self._staged_requests.append(request := request._replace(message=message))
-        if (altered := self._runs.get(request.run)) is not None:
-            loaded = tuple(request if one.key == request.key else one for one in altered.state.requests)
-            self._stage(Decision(altered.state.but(requests=loaded), []), altered.state, light=True)
+        if (dirty := self._runs.get(request.run)) is not None:
+            # The run's state may hold its own copy of the request.
+            requests = tuple(request if other.key == request.key else other for other in dirty.state.requests)
+            self._stage(Decision(dirty.state.but(requests=requests), []), dirty.state, may_skip_row=True)
 
     def run(self, operation: Operation) -> None:
         """Run an operation. A rejected one gets its `error`, and leaves nothing behind."""
-        operation.error = operation.result = None  # it may have been tried before
+        operation.error = operation.result = None  # an earlier try of the batch may have set them
         try:
             operation.result = operation.run(self)
             self.keep()
@@ -614,19 +735,20 @@ class Transaction(ABC):
             operation.error = error
 
     def run_grouped(self, operations: Iterable[Operation]) -> None:
-        """Finish those of some operations that have returned `Grouped`."""
+        """Do the work that operations have deferred by returning `Grouped`, and set their final outcomes."""
         groups: dict[Callable[..., Any], list[Operation]] = {}
         for operation in operations:
             if type(operation.result) is Grouped:
                 groups.setdefault(operation.result.function, []).append(operation)
         for function, group in groups.items() if groups else ():
-            whole = FunctionOperation(lambda one: function(one, [it.result.item for it in group]))  # noqa: B023 - called now
-            self.run(whole)
-            for one, outcome in zip(group, whole.result or [whole.error] * len(group), strict=True):
-                one.result, one.error = (None, outcome) if isinstance(outcome, Exception) else (outcome, None)
+            call = FunctionOperation(lambda transaction: function(transaction, [each.result.item for each in group]))  # noqa: B023 - called now
+            self.run(call)
+            # If the function itself has raised, every operation of the group gets that error.
+            for member, outcome in zip(group, call.result or [call.error] * len(group), strict=True):
+                member.result, member.error = (None, outcome) if isinstance(outcome, Exception) else (outcome, None)
 
     def keep(self) -> None:
-        """Make the staged changes part of the transaction."""
+        """Make the staged changes part of the transaction, so that `drop` no longer discards them."""
         self._undo.clear()
         if self._staged_logs:
             self._logs += self._staged_logs
@@ -641,15 +763,16 @@ class Transaction(ABC):
             self._staged_audit, self._staged_replies = [], {}
 
     def drop(self) -> None:
-        """Discard the staged changes."""
+        """Discard the changes that were staged since the last `keep`. This does not undo SQL from `execute`."""
         while self._undo:
-            altered, state, events, is_rewritten = self._undo.pop()
-            del self._rows[len(self._rows) - len(altered.events) + events :]
-            del altered.events[events:]
+            dirty, state, event_count, is_rewritten = self._undo.pop()
+            # Changes are undone newest first, so this change's events are the last ones in the list.
+            del self._rows[len(self._rows) - len(dirty.events) + event_count :]
+            del dirty.events[event_count:]
             if state is None:
-                del self._runs[altered.state.key]
+                del self._runs[dirty.state.key]
             else:
-                altered.state, altered.is_rewritten = state, is_rewritten
+                dirty.state, dirty.is_rewritten = state, is_rewritten
         self._staged_requests, self._staged_audit, self._staged_replies = [], [], {}
         self._staged_logs = ()
 
@@ -658,78 +781,84 @@ class Transaction(ABC):
         """The runs that the transaction has changed so far."""
         return self._runs.values()
 
-    def dirty_runs_in_queues(self, *lines: str) -> list[DirtyRun]:
-        """Return the runs with changed rows that are or were in one of some queues."""
-        keys = {key: None for line in lines for key in self._keys_by_queue.get(line, ())}
+    def dirty_runs_in_queues(self, *queues: str) -> list[DirtyRun]:
+        """Return the runs with changed rows that are or were in any of the given queues of limits."""
+        keys = {key: None for queue in queues for key in self._keys_by_queue.get(queue, ())}
         return [self._runs[key] for key in keys if key in self._runs]
 
     def has_rows(self) -> bool:
-        """Return whether there is anything to write."""
+        """Return whether there are events, log lines or audit records to write. No other change is written alone."""
         return bool(self._rows or self._logs or self._audit)
 
     # ------------------------------------------------------------- large values
 
     def _write_large(self) -> None:
-        """Store the large values in the pending rows, and record which runs use them."""
+        """Store the large values and files of the new events and changed requests, and record which runs use them."""
         texts = [(run, event.value) for run, event in self._rows]
         texts += [(request.run, request.answer) for request in self._requests.values()]
-        used = {(found.digest, run): _data_of(text) for run, text in texts if text and (found := large_value_in(text))}
+        # The keys are (digest, run key). The data is None if the text only refers to a value that is already stored.
+        data_by_use = {
+            (large.digest, run): _data_of(text) for run, text in texts if text and (large := large_value_in(text))
+        }
         for request in self._requests.values():
             if isinstance(request.payload, WithFiles):
-                used |= {(digest, request.run): data for digest, data in request.payload.contents.items()}
-        self.lock(*sorted({f"value {digest}" for digest, _ in used}))
-        self.prefetch("find_value", ((digest,) for (digest, _), data in used.items() if data is not None))
-        for digest, run in sorted(used):
-            self._use(run, digest, used[digest, run])
+                data_by_use |= {(digest, request.run): data for digest, data in request.payload.contents.items()}
+        # Every process takes these locks in sorted order, which avoids deadlocks.
+        self.lock(*sorted({f"value {digest}" for digest, _ in data_by_use}))
+        self.prefetch("find_value", ((digest,) for (digest, _), data in data_by_use.items() if data is not None))
+        for digest, run in sorted(data_by_use):
+            self._use(run, digest, data_by_use[digest, run])
 
     def use_value(self, holder: int, text: str) -> None:
-        """Keep the large value of a record for as long as the run or message that holds it exists.
+        """Store the large value in a record's text, if it has one, and keep it for as long as `holder` exists.
 
         Other transactions that add or remove a use of the same value wait until this one ends.
         """
-        if (found := large_value_in(text)) is not None:
-            self._use(holder, found.digest, _data_of(text))
+        if (large := large_value_in(text)) is not None:
+            self._use(holder, large.digest, _data_of(text))
 
     def _use(self, holder: int, digest: str, data: bytes | None) -> None:
+        """Record that a holder uses a large value. Store `data` first, if it is given and not stored yet."""
         self.lock(f"value {digest}")
         self.expect("find_value", digest)
         if data is not None and not self.rows("find_value", digest):
+            # Even empty data gets a part 0, which is the row that ``find_value`` looks for.
             for number, start in enumerate(range(0, len(data) or 1, _PART_BYTES)):
                 self.execute("add_value", digest, number, data[start : start + _PART_BYTES])
         self.execute("use_value", holder, digest)
 
     def release_holders(self, holders: Sequence[int]) -> None:
-        """Delete the large values that only some runs or messages have used."""
+        """Remove all uses of large values by the given holders, and delete the values that nobody else uses."""
         self.prefetch("uses_of", ((holder,) for holder in holders))
         uses = [(holder, digest) for holder in holders for (digest,) in self.rows("uses_of", holder)]
         self.change_many("delete_use", uses)
         self.release_values({digest for _, digest in uses})
 
     def release_values(self, digests: Iterable[str]) -> None:
-        """Delete those of some large values that are no longer used."""
+        """Delete each of the given large values that no longer has a holder."""
         for digest in sorted(digests):
             self.lock(f"value {digest}")
             self.execute("delete_unused_value", digest)
 
     def _write_audit(self) -> ChainLink:
-        """Append the audit records to the chain, and return its new end."""
+        """Append the audit records to the hash chain of the audit log, and return the chain's new end."""
         newest = next(iter(self.rows("newest_audit", 1)), (0, ""))
         return append_to_chain(self.change_many, self._audit, ChainLink._make(newest))
 
     def committed(self) -> dict[int, Change]:
-        """Return the change of each run, for listeners."""
-        return {key: made_of(Change, (altered.state, altered.events)) for key, altered in self._runs.items()}
+        """Return the change of each run, by key. Called once, after the commit has succeeded."""
+        return {key: made_of(Change, (dirty.state, dirty.events)) for key, dirty in self._runs.items()}
 
     def claimed_runs(self) -> list[tuple[RunState, list[Event]]]:
-        """Return the claimed runs with their events as of the end of the transaction: events may follow a claim."""
-        found = []
+        """Return the claimed runs with their final states and events. A later operation may have changed them."""
+        runs = []
         for claimed, events in self.claimed:
-            altered = self._runs[claimed.key]
-            if altered.state is not claimed:
-                events = [*events, *(event for event in altered.events if event.number > claimed.event)]
-            found.append((altered.state, events))
-        return found
+            dirty = self._runs[claimed.key]
+            if dirty.state is not claimed:
+                events = [*events, *(event for event in dirty.events if event.number > claimed.event)]
+            runs.append((dirty.state, events))
+        return runs
 
     def states(self) -> Iterator[RunState]:
-        """Iterate over the states that this transaction changed."""
+        """Iterate over the current states of the runs that this transaction has changed."""
         return map(attrgetter("state"), self._runs.values())

@@ -1,9 +1,11 @@
-"""`Writer`: queues operations and commits them in batches (group commit).
+"""`Writer`: queues operations and commits them in batches, so that many share one sync to disk (group commit).
 
-A batch is sent at the end of the event loop's current iteration, so everything that this iteration produced shares a
-commit. On a fast disk the commit runs on the loop's own thread: two threads that both run Python only take turns, and
-pay for the switches. A commit that would block the loop for longer runs on the writer thread, while the loop fills the
-next batch.
+An *operation* is a unit of work for a transaction, such as a start or a step's record. A batch is sent at the end of
+the event loop's current iteration, so everything that this iteration produced shares a commit.
+
+On a fast disk the commit runs on the loop's own thread, because two threads that both run Python only take turns
+holding the GIL, and pay for the switches. A commit that would block the loop for longer runs on the writer thread,
+while the loop fills the next batch. On PostgreSQL, every commit runs on that thread.
 """
 
 from __future__ import annotations
@@ -25,19 +27,19 @@ Item = TypeVar("Item")
 
 
 class _Awaited(Operation):
-    """An operation whose outcome a caller awaits."""
+    """An operation that passes its outcome to the future that `Writer.execute` awaits."""
 
     __slots__ = ("_at_once", "_do", "_future", "_is_pure", "force_sync")
 
     def __init__(
         self,
-        do: Callable[[Transaction], Any],
+        function: Callable[[Transaction], Any],
         force_sync: bool,
-        at_once: Callable[[Any], None] | None,
+        on_durable: Callable[[Any], None] | None,
         future: asyncio.Future[Any],
         is_pure: bool,
     ) -> None:
-        self._do, self.force_sync, self._at_once, self._future = do, force_sync, at_once, future
+        self._do, self.force_sync, self._at_once, self._future = function, force_sync, on_durable, future
         self._is_pure = is_pure
 
     @property
@@ -60,30 +62,34 @@ class _Awaited(Operation):
 
 
 _QUICK_COMMIT_S = 0.0025
-"""How long a commit may block the loop."""
+"""How long a commit may block the event loop."""
 _SMALL = 4
-"""This many operations take about as long as the sync."""
+"""The unit in which commits are timed: this many operations take about as long as the sync to disk."""
 _WORTH_A_SYNC = 32
-"""A longer queue is committed in parts of at least this size, with an iteration of the loop between them."""
+"""A long queue is committed on the loop in parts only if each part has at least this many operations."""
 _LEAST_S = 0.000_01
+"""A lower bound for the measured time of a commit, which is zero before the first one."""
 _MANY_CLAIMS = 16
+"""A commit that claims this many runs indicates that the worker is draining a backlog."""
 _HEAD_START_S = 0.008
-"""How long the loop stands still at most while a worker drains a backlog."""
+"""The longest time that the loop blocks to let the next commit be sent, while a worker drains a backlog."""
 _GIVE_WAY_S = 0.02
+"""How long `Writer.give_way` delays commits."""
 
 
 class Writer:
-    """Commits the operations of one event loop.
-
-    Attributes:
-        round: counts the batches that were sent. An operation that was queued in the current round is still waiting.
-        is_giving_way: see `give_way`.
-        errors: the log of the engine's background work. It gets the errors of all operations that are not awaited.
+    """Commits the operations of one event loop in order, one batch at a time. Use it only on that loop.
 
     Args:
         store: the store to commit to.
         on_commit: called on the loop after each batch, before the callbacks of its operations.
         thread: runs the commits that would block the loop.
+
+    Attributes:
+        round: counts the batches that were sent. An operation that was queued in the current round is still in the
+            queue.
+        is_giving_way: whether commits are being delayed after a call of `give_way`.
+        errors: the log of the engine's background work. It gets the errors of all operations that are not awaited.
     """
 
     def __init__(self, store: Store, on_commit: Callable[[CommitBatch], None], thread: DatabaseThread) -> None:
@@ -93,6 +99,7 @@ class Writer:
         self._queue: list[Operation] = []
         self._scheduled = False
         self._in_flight = 0
+        # The moving average of the time that a commit takes for each `_SMALL` operations.
         self._commit_s = 0.0
         self.thread = thread
         self._stopping = False
@@ -113,23 +120,26 @@ class Writer:
         return not self._in_flight
 
     def check_loop(self) -> None:
-        """Check that the caller is on the event loop that connected.
+        """Check that the caller is on the event loop on which the client connected.
 
         Raises:
-            WrongLoopError: it is on another loop or thread.
+            WrongLoopError: the caller is on another loop or thread.
         """
         try:
-            here = asyncio.get_running_loop()
+            running_loop = asyncio.get_running_loop()
         except RuntimeError:
-            here = None
-        if here is not self._loop:
+            running_loop = None
+        if running_loop is not self._loop:
             raise WrongLoopError()
 
     def put(self, operation: Operation, *, lazy: bool = False) -> None:
         """Queue an operation. Its batch is sent at the end of this iteration of the loop.
 
-        A `lazy` operation, which nothing waits for, leaves the code that follows it one more iteration to join its
-        batch.
+        Pass `lazy` for an operation that nothing waits for. The batch is then sent one iteration later, so that the
+        code that follows can add to it.
+
+        Raises:
+            EngineClosedError: the writer is closed.
         """
         if self._stopping:
             raise EngineClosedError()
@@ -140,11 +150,14 @@ class Writer:
             self._schedule()
 
     def expect_large(self) -> None:
-        """Commit this round off the event loop, because one of its operations has a large value or is slow."""
+        """Commit the current round on the writer thread, because an operation in it has a large value or is slow."""
         self._has_large = True
 
     def give_way(self) -> None:
-        """Leave the database to other processes for a moment, unless a start or a person's decision is queued."""
+        """Delay commits for a moment, so that other processes get SQLite's write lock.
+
+        An operation with `force_sync` (a start or a person's decision) is still committed at once, with its batch.
+        """
         if not self.is_giving_way:
             self.is_giving_way = True
             self._loop.call_later(_GIVE_WAY_S, self._stop_giving_way)
@@ -153,20 +166,21 @@ class Writer:
         self.is_giving_way = False
         self._schedule()
 
-    def put_quietly(self, run: Callable[[Transaction], Any]) -> None:
-        """Queue a function whose outcome nothing awaits. It is dropped if the writer has closed."""
+    def put_quietly(self, function: Callable[[Transaction], Any]) -> None:
+        """Queue a function to run in a transaction, without waiting for it. It is dropped if the writer is closed."""
         with suppress(EngineClosedError):
-            self.put(FunctionOperation(run))
+            self.put(FunctionOperation(function))
 
     def replace(self, queued: Operation, operation: Operation) -> None:
-        """Replace an operation that was queued in this round. The search starts at the end of the queue."""
+        """Put `operation` in the place of `queued`, which must have been queued in the current round."""
         queue = self._queue
-        number = len(queue) - 1
-        while queue[number] is not queued:
-            number -= 1
-        queue[number] = operation
+        index = len(queue) - 1
+        while queue[index] is not queued:
+            index -= 1
+        queue[index] = operation
 
     def _schedule(self) -> None:
+        """Arrange one call of `_flush` at the end of this iteration of the loop, if anything is queued."""
         if self._queue and not self._scheduled:
             self._scheduled = True
             self._loop.call_soon(self._flush)
@@ -176,18 +190,24 @@ class Writer:
         run: Callable[[Transaction], T],
         *,
         force_sync: bool = False,
-        at_once: Callable[[T], None] | None = None,
+        on_durable: Callable[[T], None] | None = None,
         is_pure: bool = False,
     ) -> T:
-        """Run a function in a transaction and wait until it is durable. `at_once` is called as soon as it is.
+        """Run a function in a transaction, wait until the commit is durable, and return the function's result.
 
-        A function that `is_pure` changes nothing outside the transaction. Dry runs then batch the reads of many calls.
+        Args:
+            run: the work. It is called again if the batch has to be repeated after a conflict.
+            force_sync: sync the commit to disk even at durability ``normal``.
+            on_durable: called with the result right after the commit, before the caller resumes, and even if the caller
+                was cancelled.
+            is_pure: `run` changes nothing outside the transaction. The store may then call it in extra dry runs, to
+                discover the reads of many operations and fetch them together.
 
         Raises:
             OSProtocolError: the operation was rejected, or the database failed.
         """
         future: asyncio.Future[Any] = self._loop.create_future()
-        self.put(_Awaited(run, force_sync, at_once, future, is_pure))
+        self.put(_Awaited(run, force_sync, on_durable, future, is_pure))
         result: T = await future
         return result
 
@@ -198,10 +218,14 @@ class Writer:
         *,
         force_sync: bool = False,
     ) -> T:
-        """As `execute`, with one call of the function for all items that share a commit. See `Grouped`."""
+        """Process an item in a transaction, wait until the commit is durable, and return the item's result.
+
+        `function` is called once for all the items that share the commit. It returns a result or an exception for each.
+        """
         return cast(T, await self.execute(lambda _: Grouped(function, item), force_sync=force_sync))
 
     def _flush(self) -> None:
+        """Commit the queued operations: on the event loop if that will be quick, and otherwise on the writer thread."""
         self._scheduled = False
         if not self._queue or self._in_flight:
             return  # the queue is sent when the batch in flight returns
@@ -211,35 +235,41 @@ class Writer:
         if self._has_large:
             self._has_large = False
             batch, self._queue = self._queue, []
-            self._commit_on_thread(batch, self._store.commit)  # not timed: it is not typical
+            self._commit_on_thread(batch, self._store.commit)  # untimed, or it would distort the average
             return
+        # Estimate how many operations can be committed without blocking the loop for too long. If not all of them fit,
+        # the rest follow in the loop's next iteration.
         capacity = int(_SMALL * _QUICK_COMMIT_S / max(self._commit_s, _LEAST_S))
         if capacity >= min(len(self._queue), _WORTH_A_SYNC) and self._store.lock.acquire(blocking=False):
             batch, self._queue = self._queue[:capacity], self._queue[capacity:]
             try:
-                finished = self._timed_commit(batch) if self._store.begin_at_once(batch) else None
+                committed = self._timed_commit(batch) if self._store.begin_at_once(batch) else None
             finally:
                 self._store.lock.release()
-            if finished is not None:
-                self._finish(finished)
+            if committed is not None:
+                self._finish(committed)
                 return
+            # The commit would have to wait for another process or a server, so the thread takes it after all.
             self._queue = batch + self._queue
         batch, self._queue = self._queue, []
         self._commit_on_thread(batch, self._timed_commit)
 
     def _timed_commit(self, batch: list[Operation]) -> CommitBatch:
-        before = loop_s(self._loop)
-        finished = self._store.commit(batch)
-        # Moving average: one slow sync does not move the work to the thread, a slow disk does.
-        self._commit_s = 0.8 * self._commit_s + 0.2 * (loop_s(self._loop) - before) / max(1, len(batch) / _SMALL)
-        return finished
+        """Commit a batch, and update the average from which `_flush` estimates the time of the next commit."""
+        started_s = loop_s(self._loop)
+        committed = self._store.commit(batch)
+        # This is a moving average, so that a slow disk moves the work to the thread, but one slow sync does not.
+        self._commit_s = 0.8 * self._commit_s + 0.2 * (loop_s(self._loop) - started_s) / max(1, len(batch) / _SMALL)
+        return committed
 
     def _finish(self, batch: CommitBatch) -> None:
+        """Report a batch to the engine and to its operations, on the event loop, and schedule the next batch."""
         try:
             self._on_commit(batch)
         except BaseException as error:  # noqa: BLE001 - the operations must still get their outcomes
             self.errors.report("cannot handle a commit", error)
         for operation in batch.operations:
+            # An awaited operation raises its error in the caller, and an ordinary rejection is not worth logging.
             if operation.error is not None and not isinstance(operation, _Awaited) and not is_refusal(operation.error):
                 self.errors.report("cannot store a change", operation.error)
             try:
@@ -256,6 +286,7 @@ class Writer:
         while not self.is_idle:
             if self._idle is None:
                 self._idle = self._loop.create_future()
+            # All waiters share this future, so cancelling one of them must not cancel it.
             await asyncio.shield(self._idle)
 
     # --------------------------------------------------------- on the writer thread
@@ -274,7 +305,8 @@ class Writer:
         self._schedule()  # send what was queued meanwhile before what the callbacks queue
         self._finish(batch)
         if len(batch.claimed) >= _MANY_CLAIMS and self._queue and not self._store.is_local:
-            # Leave the GIL to the next commit first. Then the server writes it while the claimed runs execute.
+            # Block the loop, so that the next commit gets the GIL until it is sent. The server then writes that commit
+            # while the claimed runs execute here.
             self._store.wait_until_sending(self._flush, _HEAD_START_S)
 
     async def close(self) -> None:

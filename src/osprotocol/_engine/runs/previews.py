@@ -48,7 +48,7 @@ def rejection_of(
                 preview.expect_retry_reads(run)
                 retry_fork.check(preview, run.key, retry_fork.NewRun("", "retry", None, again, by, who))
             case _:
-                preview.apply(run.key, command, who=who)
+                preview.apply(run.key, command, actor=who)
     except (RunError, UsageError, CorruptDatabaseError) as error:
         return error
     return None

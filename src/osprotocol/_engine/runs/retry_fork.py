@@ -95,7 +95,7 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> RunState:
     start = _start_after(transaction, source, new, review)
     transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}
-    transaction.audit(f"run.{new.kind}", new.who, source.state.id, detail, by=new.by, made=new.id)
+    transaction.audit(f"run.{new.kind}", new.who, source.state.id, detail, by=new.by, created_run=new.id)
 
     _hand_down(transaction, source, start.key, judge)
     review.warn(start.key)

@@ -264,7 +264,7 @@ def accept(
             start = start._replace(start_at=None)
     begins_at_once = start.line is None and start.start_at is None
     claim = claim_for(transaction, start) if claim_for is not None and begins_at_once else None
-    decision = transaction.apply(None, start if claim is None else start._replace(claim=claim), who=who)
+    decision = transaction.apply(None, start if claim is None else start._replace(claim=claim), actor=who)
     if claim is not None:
         transaction.claimed.append((decision.state, decision.events))
     return decision.state, True

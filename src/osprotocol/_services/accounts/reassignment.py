@@ -89,7 +89,7 @@ def _reassign(
     workflow = transaction.state(request.run).workflow
     result = Reassignment(request_id=request.id, workflow=workflow, outcome="reassigned")
     try:
-        problem = transaction.apply(request.run, command, who=acting.get()).error
+        problem = transaction.apply(request.run, command, actor=acting.get()).error
     except (RequestError, InvalidOptionError) as error:
         problem = error
     if problem is None:
