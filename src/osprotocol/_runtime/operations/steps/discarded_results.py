@@ -36,7 +36,10 @@ def warn_before_repeating(call: StepCall) -> None:
 
 
 def warnings_for_retry(kept: History) -> list[str]:
-    """Return the warnings for a manual retry: one for each discarded result whose step it has no outcome for."""
+    """Return the warnings for a manual retry, one for each discarded result whose step will be executed again.
+
+    `kept` is the history that the new run inherits.
+    """
     records_with_outcome = (
         record for record in (*kept.recorded.values(), *kept.reusable) if record.completed is not None
     )
@@ -48,7 +51,7 @@ def warnings_for_retry(kept: History) -> list[str]:
 
 
 def warn_earlier_retry(call: StepCall) -> None:
-    """Warn a retry that had already begun when a step returned its discarded result, as after a slow thread."""
+    """Add the warning to a retry that had already begun when the result was discarded, as after a slow thread."""
     stopped = call.attempt.claim.state
     text = _warning(call.name, call.position)
 
@@ -78,5 +81,5 @@ def _retry_of(transaction: Transaction, stopped: RunState) -> RunState | None:
 
 
 def is_retry(run: RunState) -> bool:
-    """Return whether a run that continues another is a retry. A fork is meant to repeat steps."""
+    """Return whether a run that continues another run is a retry. A fork is not, and is meant to repeat steps."""
     return bool(decode(run.origin)["kind"] == "retry")

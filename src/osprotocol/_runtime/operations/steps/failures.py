@@ -94,9 +94,17 @@ def _facts_of(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]
 
 
 def failure_of(call: StepCall, info: dict[str, Any], redacted_error: BaseException | None = None) -> Exception:
-    """Return the exception that a failed step raises, which is the same on the first pass and on replay.
+    """Return the exception that a failed step raises in the workflow, on the first pass and on replay alike.
 
-    `redacted_error` is what the step has just raised, redacted, for the log of the worker.
+    On replay, this also queues the changes that the step has made to shared objects.
+
+    Args:
+        call: the call of the step.
+        info: the record of the failure.
+        redacted_error: a redacted copy of what the step has just raised, for the worker's log; None on replay.
+
+    Raises:
+        Unwind: the record does not fit the current code, so the run is stopped.
     """
     failure: Exception | None = None
     options, run_id = call.definition.options, info.get(RUN, call.attempt.claim.id)

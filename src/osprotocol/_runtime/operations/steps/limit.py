@@ -1,4 +1,13 @@
-"""`LimitedTries`: how the tries of a step wait for its limit. A replay does not depend on any of it."""
+"""Makes the tries of a step wait for the step's concurrency or rate limit, which all workers share.
+
+Each try asks the store for a *slot* under the limit. If none is free, the store puts the step into the limit's *queue*,
+and wakes it with a ``step.woken`` event when it is worth asking again. Only a few steps of a run may be in one queue at
+a time. Each of them holds a *ticket*, and the other steps wait in memory for a ticket. A replay does not depend on any
+of this.
+
+`start.py` alternates `take_slot` and `wait_for_turn` until the try begins, and `execute.py` calls `end_try` after it.
+The queues themselves are in `_engine/runs/step_queue.py`.
+"""
 
 from __future__ import annotations
 
@@ -25,14 +34,15 @@ if TYPE_CHECKING:
     from osprotocol._runtime.operations.steps.loaded_process import LoadedProcess
 
 _PLACES_PER_RUN = 32
-"""So many steps of a run are in one queue at a time. A large fan-out would otherwise ask for all with each replay."""
+"""How many steps of a run may be in one queue. Without a bound, each replay of a large map would ask for all."""
 
 
 class _Queued:
-    """The steps of an attempt that wait for limits.
+    """The state that all steps of one attempt share while they wait for limits.
 
     Attributes:
-        places_by_line: who may be in each queue. The other steps wait in memory.
+        places_by_line: the tickets of each queue, by the queue's name.
+        wake_by_position: for each waiting step, the function to call when the store wakes that step.
     """
 
     def __init__(self) -> None:
@@ -45,7 +55,17 @@ class _Queued:
 
 
 class LimitedTries:
-    """Takes a slot for each try of one call.
+    """Takes and releases a slot of the limit for each try of one call.
+
+    Attributes:
+        _wanted: the request for a slot, which names the queue and the limit's numbers.
+        _slot: the slot that the try holds or has asked for.
+        _process: the process that is reserved for the try, for a process step under a rate limit.
+        _wait: the future on which the branch waits to be woken, while it does.
+        _may_be_queued: the store may have the step in its queue, perhaps from an earlier pass.
+        _has_place: the step holds a ticket.
+        _needs_place: the last `take_slot` did not ask the store, because no ticket was free.
+        _must_wait: the step has asked for a slot, and has neither received one nor been woken since.
 
     Raises:
         WorkflowDefinitionError: the key function of the limit has failed.
@@ -53,11 +73,11 @@ class LimitedTries:
 
     def __init__(self, call: StepCall, limit: Limit) -> None:
         assert limit.name is not None, "the step's definition has named it"
-        line, quota = line_of(limit.name, key_for(call, limit)), Quota(limit.runs, limit.starts, limit.per_ms)
+        queue_name, quota = line_of(limit.name, key_for(call, limit)), Quota(limit.runs, limit.starts, limit.per_ms)
         self._call, self._attempt = call, call.attempt
-        self._wanted = LimitedCall(call.position, call.name, limit.name, line, quota)
+        self._wanted = LimitedCall(call.position, call.name, limit.name, queue_name, quota)
         self._queued = call.attempt.local(_Queued)
-        self._places = self._queued.places_by_line[line]
+        self._places = self._queued.places_by_line[queue_name]
         self._slot: StepSlot | None = None
         self._process: LoadedProcess | None = None
         self._wait: Wait | None = None
@@ -68,13 +88,17 @@ class LimitedTries:
     # ----------------------------------------------------------- before the try
 
     async def leaving_unless_it_begins(self, waiting: Awaitable[Exception | None]) -> Exception | None:
-        """Await `wait_to_begin`. If the try does not begin, give up what it has. A parked run stays in the queue."""
+        """Await `waiting`, a call of `wait_to_begin`, and return its result.
+
+        If the try does not begin, release everything that it holds, and leave the queue. The exception is a run that is
+        being parked: its step stays in the queue, so that the store can wake the run.
+        """
         begins, position = False, self._call.position
         self._queued.wake_by_position[position] = self._wake
         try:
-            denied = await waiting
-            begins = denied is None
-            return denied
+            budget_error = await waiting
+            begins = budget_error is None
+            return budget_error
         finally:
             del self._queued.wake_by_position[position]
             self._give_up_place()
@@ -84,15 +108,17 @@ class LimitedTries:
                 self._attempt.worker.step_limits.leave(self._attempt.write_buffer, position)
 
     async def take_slot(self) -> bool:
-        """Ask the store, and return whether the try may begin now. If not, call `wait_for_turn`."""
+        """Ask the store for a slot, and return whether the try may begin now. If it may not, call `wait_for_turn`."""
         attempt, branch, answer = self._attempt, self._call.branch, Wait()
         self._has_place = self._has_place or self._places.take()
+        # A step that is already in the queue asks even without a ticket.
         self._needs_place = not (self._has_place or self._may_be_queued)
         if self._needs_place:
             return False
         if self._wanted.quota.starts is not None and self._call.definition.options.process:
             await self._take_process()
-        self._may_be_queued = self._must_wait = True  # first: the turn may come in the same commit as the answer
+        # Set these before asking, because the wakeup may arrive in the same commit as the answer.
+        self._may_be_queued = self._must_wait = True
         self._slot = attempt.worker.step_limits.ask(
             attempt.write_buffer, self._wanted, partial(attempt.scheduler.resolve, answer)
         )
@@ -101,6 +127,7 @@ class LimitedTries:
             return False
         self._may_be_queued = self._must_wait = False
         self._give_up_place()
+        # The run may have been paused or otherwise held while the answer was on its way.
         return not attempt.barrier.is_blocked(branch)
 
     async def _take_process(self) -> None:
@@ -110,11 +137,15 @@ class LimitedTries:
         await self._process.take()
 
     async def wait_for_turn(self, until: int | None) -> None:
-        """Wait until it is worth asking again, but no longer than `until`. The run may be parked meanwhile."""
+        """Wait until it is worth asking for a slot again. The run may be parked meanwhile.
+
+        `until` is the instant at which a wait in the store's queue ends in any case; None for no such instant.
+        """
         attempt, branch = self._attempt, self._call.branch
-        self._release()  # something else has kept the try from beginning
+        self._release()  # the try may hold a slot, if something other than the limit has kept it from beginning
         if not (self._needs_place or self._must_wait) or branch.is_stopped:
             return
+        # An agent's tool errors may be held back until this step ends. Let them check again, since it has to wait.
         if branch.group is not None:
             wake_held_errors(attempt)
         with attempt.cancellation.waiting_for_limit(branch), self._call.time_limit_stopped():
@@ -123,7 +154,9 @@ class LimitedTries:
                 self._has_place, self._needs_place = True, False
             else:
                 await self._wait_until_woken(until)
-        if attempt.barrier.is_blocked(branch):  # perhaps for good, as in code that a rollback has halted
+        # The step cannot use its turn now, and perhaps never will, as in code that a rollback has halted. So let other
+        # steps go first.
+        if attempt.barrier.is_blocked(branch):
             self._give_up_place()
             if self._may_be_queued:
                 attempt.worker.step_limits.step_aside(attempt.write_buffer, self._call.position)
@@ -139,6 +172,7 @@ class LimitedTries:
             self._wait, self._must_wait = None, False
 
     def _wake(self) -> None:
+        """Resume the step after its ``step.woken`` event. If it is not waiting yet, make it skip the wait."""
         attempt, wait = self._attempt, self._wait
         self._wait, self._must_wait = None, False
         if wait is not None:
@@ -152,6 +186,7 @@ class LimitedTries:
             self._places.release()
 
     def _release(self, pause_ms: int = 0) -> None:
+        """Release the try's process and slot, if it has them, and pause the limit for `pause_ms` milliseconds."""
         if self._process is not None:
             self._process.give_back()
         slot, self._slot = self._slot, None
@@ -172,20 +207,21 @@ class LimitedTries:
 
 
 def _late_pause_ms(thread: asyncio.Future[Any]) -> int:
+    """Return the pause of the limit that an abandoned thread has asked for with its error; 0 if there is none."""
     return pause_ms_of(thread.exception()) or 0
 
 
 def pause_ms_of(error: BaseException | None) -> int | None:
-    """Return for how long an error asks to pause the limit of its step; None if it does not."""
+    """Return for how many milliseconds an error asks to pause its step's limit; None if it does not ask for that."""
     return error.after_ms if isinstance(error, RetryLater) and error.pause_limit else None
 
 
-def pause_without_limit(call: StepCall, request: Exception) -> Exception:
-    """Return the error with which a step fails that has asked to pause a limit, and has none."""
+def pause_without_limit(call: StepCall, retry_later: Exception) -> Exception:
+    """Return the error for a step that has raised ``RetryLater(pause_limit=True)``, but has no limit."""
     advice = "@task(step_limit=Limit(...))" if call.attempt.claim.workflow._is_task else "@step(limit=Limit(...))"
     problem = f"it raised RetryLater(pause_limit=True), but has no limit to pause; write {advice}"
     error = WorkflowDefinitionError(f"step {call.name!r}", problem)
-    error.__cause__ = request
+    error.__cause__ = retry_later
     return error
 
 
@@ -194,7 +230,10 @@ def _was_queued(call: StepCall) -> bool:
 
 
 def leave_earlier_queue(call: StepCall, *, has_lost_limit: bool = False) -> None:
-    """Take a call out of the queue in which an earlier pass may have left it."""
+    """Take a call out of the queue in which an earlier pass may have left it.
+
+    `has_lost_limit` says that a deploy has removed the step's limit.
+    """
     attempt = call.attempt
     if _was_queued(call) and not attempt.claim.is_over:
         attempt.worker.step_limits.leave(attempt.write_buffer, call.position, has_lost_limit=has_lost_limit)

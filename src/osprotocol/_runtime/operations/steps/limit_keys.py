@@ -1,4 +1,9 @@
-"""The key under which a call of a step counts against its limit."""
+"""Computes the key under which a call of a step counts against its limit.
+
+A limit with a key applies to each value of the key separately, for example to each customer. The key is either a
+constant, or a function of the user's that receives the step's arguments. All workers must get the same text for the
+same key, because the text selects the queue in which the call waits.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,7 @@ from osprotocol.protocol.limit import Limit
 
 
 def key_for(call: StepCall, limit: Limit) -> str | None:
-    """Return the key of a call.
+    """Return the limit's key for a call, as text; None if the limit has no key.
 
     Raises:
         WorkflowDefinitionError: the key function has raised, or its result would differ for equal arguments.
@@ -33,18 +38,23 @@ def key_for(call: StepCall, limit: Limit) -> str | None:
         raise WorkflowDefinitionError(f"step {call.name!r}", problem) from error
 
 
-def _arguments_for(key_of: Callable[..., Any], function: Callable[..., Any], given: CallArguments) -> CallArguments:
-    """Return the arguments by position and with their defaults, unless the key function takes them only otherwise."""
-    args, kwargs = given
+def _arguments_for(key_of: Callable[..., Any], function: Callable[..., Any], passed: CallArguments) -> CallArguments:
+    """Return a step's arguments in the first form that the key function accepts.
+
+    The forms are: by position with the step's defaults, by position without them, as they were passed, and all by
+    keyword. So ``lambda user: user`` works for ``def send(user_id)``, even if the call is ``send(user_id=7)``. If no
+    form fits, the arguments are returned as they were passed.
+    """
+    args, kwargs = passed
     try:
         bound = inspect.signature(function).bind(*args, **kwargs)
-        signature = inspect.signature(key_of)
+        key_signature = inspect.signature(key_of)
     except (TypeError, ValueError):
-        return given  # one of them has no signature, or the call will fail by itself
+        return passed  # one of the functions has no signature, or the step's call will fail anyway
     by_position = bound.args, bound.kwargs
     bound.apply_defaults()
-    spellings = (bound.args, bound.kwargs), by_position, given, ((), dict(bound.arguments))
-    return next((spelling for spelling in spellings if _accepts(signature, spelling)), given)
+    forms = (bound.args, bound.kwargs), by_position, passed, ((), dict(bound.arguments))
+    return next((form for form in forms if _accepts(key_signature, form)), passed)
 
 
 def _accepts(signature: inspect.Signature, arguments: CallArguments) -> bool:
@@ -57,9 +67,13 @@ def _accepts(signature: inspect.Signature, arguments: CallArguments) -> bool:
 
 
 def _text_of(key: Any) -> str:
-    """Return a key as the text by which all processes know it. Only its digest is stored."""
+    """Return a key as text that is the same in all processes. Only the digest of this text is stored.
+
+    Raises:
+        TypeError: the key is a coroutine, or an object that prints as its address.
+    """
     if hasattr(key, "get_secret_value"):
-        key = key.get_secret_value()  # or else all secrets would be the same asterisks
+        key = key.get_secret_value()  # a pydantic secret; as text, all secrets would be the same asterisks
     if isinstance(key, tuple):
         return repr(tuple(map(_text_of, key)))
     if inspect.iscoroutine(key):

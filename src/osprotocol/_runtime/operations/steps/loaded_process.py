@@ -1,6 +1,8 @@
-"""`LoadedProcess`: gives a step under a rate its process, with its module imported, before it asks for its limit.
+"""Warms up a process for a step that has both ``process=True`` and a rate limit.
 
-Otherwise the tries that are allowed while new processes start would all begin together.
+Starting a process and importing the step's module takes time. If the step asked for its limit first, the tries that the
+limit admits during that time would all begin together, and exceed the rate. So `limit.py` reserves a process and has it
+import the module before it asks.
 """
 
 from __future__ import annotations
@@ -15,14 +17,20 @@ from osprotocol.errors import UsageError
 
 
 class LoadedProcess:
-    """Keeps a process for the next try of a call, which holds a slot of the pool."""
+    """Reserves a process for the next try of a call. The caller must already hold a slot of the process pool.
+
+    The pool keeps the process under the call's branch, which is how the try later gets the same process.
+    """
 
     def __init__(self, call: StepCall) -> None:
         self._call, self._processes = call, call.attempt.worker.processes
         self._loading: asyncio.Task[None] | None = None
 
     async def take(self) -> None:
-        """Wait until a process is ready. If that fails, the try meets the same problem in another, and reports it."""
+        """Reserve a process, and wait until it has imported the step's function.
+
+        A failure is ignored here: the try meets the same problem, and reports it.
+        """
         call, scheduler = self._call, self._call.attempt.scheduler
         session = self._processes.take(call.branch)
         if call.name in session.loaded_steps:
@@ -39,7 +47,7 @@ class LoadedProcess:
             self.give_back()
 
     def give_back(self) -> None:
-        """Return the process to the pool, unless a try has done so."""
+        """Return the process to the pool, unless a try has already done so. Kill it if its import did not finish."""
         session = self._processes.busy.get(self._call.branch)
         if session is None:
             return

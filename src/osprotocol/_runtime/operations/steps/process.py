@@ -1,4 +1,9 @@
-"""Executes one try of a step with ``process=True`` in a process of the worker's pool."""
+"""Executes one try of a step with ``process=True`` in a process of the worker's pool.
+
+The call is pickled and sent to the process, which returns the result already encoded for the journal. This module turns
+the reply into a result or an exception, and the death of the process into a `StepCrashedError`. `step_try.py` imports
+it on first use; the pool is in `_runtime/core/pools/process_pool.py`.
+"""
 
 from __future__ import annotations
 
@@ -27,11 +32,11 @@ async def execute_in_process(
     """Try a step once in a process. Return the result as it is stored, and as the workflow receives it.
 
     Args:
-        call: of the step, which holds a slot.
-        step: receives what the function reports.
+        call: the call of the step. The caller holds a slot of the process pool for it.
+        step: receives what the function reports, such as logs and progress.
         on_begin: called when the function begins, after the process has started and imported it.
-        *args: for the function.
-        **kwargs: for the function.
+        *args: the function's positional arguments.
+        **kwargs: the function's keyword arguments.
 
     Raises:
         StepCrashedError: the process died.
@@ -44,6 +49,7 @@ async def execute_in_process(
         was_idle = session.is_used
         try:
             event = await session.call(step, payload, modules, on_begin)
+            # A reply before the function has begun means that the process could not load the call.
             if event is not None and not session.has_begun:
                 session.kill()  # it may have a partly imported module
                 await asyncio.wrap_future(session.process.ended)
@@ -53,7 +59,8 @@ async def execute_in_process(
             break
         if branch.has_lost:
             raise BranchStopped
-        if session.has_begun or not was_idle:  # else it died while idle, which is no fault of this step
+        # A process that died while it was idle in the pool is no fault of this step, which then takes another.
+        if session.has_begun or not was_idle:
             raise await _crash(call, session.process.ended.result(), session.has_begun)
     kind, _, *details = event
     if kind == "raised":
@@ -64,17 +71,23 @@ async def execute_in_process(
     return data, codec.load(data)
 
 
-async def _crash(call: StepCall, end: Exit, has_begun: bool) -> StepCrashedError:
-    if -end.code in STOP_SIGNALS:
+async def _crash(call: StepCall, process_exit: Exit, has_begun: bool) -> StepCrashedError:
+    """Return the error for a step whose process has died, with the user's frames from its crash report, if any."""
+    # A negative code is the number of a signal. If the worker gets that signal too, the try will not count.
+    if -process_exit.code in STOP_SIGNALS:
         await wait_for_stop_notice(call.attempt)
-    if end.code >= 0:
-        reason = f"exited with code {end.code}"
+    if process_exit.code >= 0:
+        reason = f"exited with code {process_exit.code}"
     else:
-        names = {one.value: one.name for one in signal.Signals}
-        reason = f"was killed by {names.get(-end.code, f'signal {-end.code}')}"
-        reason += ", perhaps for lack of memory" if -end.code == signal.SIGKILL else f" ({signal.strsignal(-end.code)})"
+        signal_name_by_number = {member.value: member.name for member in signal.Signals}
+        reason = f"was killed by {signal_name_by_number.get(-process_exit.code, f'signal {-process_exit.code}')}"
+        reason += (
+            ", perhaps for lack of memory"
+            if -process_exit.code == signal.SIGKILL
+            else f" ({signal.strsignal(-process_exit.code)})"
+        )
     reason += "" if has_begun else " before the function began"
     error = StepCrashedError(call.attempt.claim.id, call.name, reason)
-    frames = [line for line in end.fault.splitlines() if is_users(line.strip().removeprefix('File "'))]
+    frames = [line for line in process_exit.fault.splitlines() if is_users(line.strip().removeprefix('File "'))]
     vars(error)[REMOTE_TRACEBACK] = "\n".join(line for line in frames if '"<string>"' not in line) or None
     return error

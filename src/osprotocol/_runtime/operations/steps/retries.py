@@ -1,4 +1,10 @@
-"""A step's own retries: whether a failed try is followed by another, and the delay between them."""
+"""Decides whether a failed try of a step is followed by another, and waits for the delay between them.
+
+These are the step's own retries (``@step(retry=...)``), not retries of the run. Each delay is journaled as a
+``step.retrying`` record, so that it survives parking and crashes. The record has ``attempt`` (the number of failed
+tries), ``error``, ``until`` (when the next try is due) and ``paused`` (the run's total pause time so far). The next try
+is postponed by any time that the run spends paused after that.
+"""
 
 from __future__ import annotations
 
@@ -30,17 +36,20 @@ from osprotocol.errors import (
 from osprotocol.protocol.retry import Retry, RetryLater
 
 NOT_BEFORE = "__osp_delay_us__"
-"""An attribute of an error: the minimum delay before the next try."""
+"""The name of an error's attribute with the minimum delay before the next try, in microseconds.
+
+Adapters set it from a provider's ``Retry-After`` header.
+"""
 _NEVER_RETRIED = (TerminalError, InvalidValueError, WorkflowDefinitionError, Withdrawn)
 
 
 class PlannedRetry(NamedTuple):
-    """A retry delay that the journal has.
+    """A retry whose delay has been journaled.
 
     Attributes:
-        failed_at: when the try before it failed.
-        data: the value of its record.
-        event: the number of its record's event.
+        failed_at: when the previous try failed.
+        data: the value of the ``step.retrying`` record.
+        event: the number of that record's event.
     """
 
     failed_at: int
@@ -49,7 +58,17 @@ class PlannedRetry(NamedTuple):
 
 
 async def plan_retry(call: StepCall, error: Exception, failures: int, trace: str | None) -> PlannedRetry | None:
-    """Log a failed try. If the step is to be tried again, journal and return the delay, for `wait_for_retry`."""
+    """Log a failed try, and journal the delay before the next try if there is to be one.
+
+    Args:
+        call: the call of the step.
+        error: what the try has raised.
+        failures: how many tries have failed, including this one.
+        trace: the error's traceback, for the log.
+
+    Returns:
+        The retry to pass to `wait_for_retry`; None if the step fails for good.
+    """
     retry = call.definition.options.retry
     _log_failed_try(call, error, failures, trace)
     is_final = isinstance(error, _NEVER_RETRIED) or debugger.is_quit(error)
@@ -65,24 +84,26 @@ async def plan_retry(call: StepCall, error: Exception, failures: int, trace: str
 
 
 def has_error_callbacks(call: StepCall) -> bool:
-    """Return whether `plan_retry` may show an error to the user's code."""
+    """Return whether `plan_retry` may pass an error to a callback of the user's."""
     retry = call.definition.options.retry
     return retry is not None and (retry.should_retry is not None or retry.on_retry is not None)
 
 
 async def _delay_us_after(attempt: Attempt, retry: Retry, error: Exception, failures: int) -> int | None:
-    """Return the delay before the next try; None if the user's `should_retry` wants none."""
+    """Return the delay before the next try; None if the user's `should_retry` rejects a retry."""
     if isinstance(error, RetryLater):
         return error.after_ms * US_PER_MS
     call_back = partial(attempt.worker.call_back, attempt.claim.key)
     if retry.should_retry is not None and not await call_back("should_retry", retry.should_retry, error):
         return None
-    backoff_us = first_release.step_backoff_of(attempt.claim.state)
-    least_us: int = vars(error).get(NOT_BEFORE, 0)
-    return max(backoff_us(retry, failures, attempt.worker.ids.fraction()), least_us)
+    # A run from the first release keeps that release's formula for the backoff.
+    compute_backoff_us = first_release.step_backoff_of(attempt.claim.state)
+    min_delay_us: int = vars(error).get(NOT_BEFORE, 0)
+    return max(compute_backoff_us(retry, failures, attempt.worker.ids.fraction()), min_delay_us)
 
 
 async def _record_retry(call: StepCall, retry: Retry, error: Exception, failures: int, delay_us: int) -> PlannedRetry:
+    """Journal the ``step.retrying`` record, and call the user's `on_retry`."""
     attempt = call.attempt
     until = attempt.worker.clock.now() + delay_us
     info = error_info(error) | item_fields(item_of_step(call))
@@ -104,47 +125,64 @@ async def wait_for_retry(call: StepCall, planned: PlannedRetry) -> None:
 
 
 async def finish_retry_delay(call: StepCall, retrying: Event) -> None:
-    """Wait for the rest of a delay that an earlier pass has recorded."""
+    """Wait for the rest of the delay that an earlier pass has recorded in the event `retrying`."""
     data = decode(retrying.value)
     with _retrying(call, retrying.at, data):
         await call.attempt.pass_boundary(call.branch, durable=False)
         await _delay(call, data["until"], data["paused"], retrying.number)
 
 
-def _log_failed_try(call: StepCall, error: Exception, number: int, trace: str | None) -> None:
-    ref = call.name, call.position
+def _log_failed_try(call: StepCall, error: Exception, try_number: int, trace: str | None) -> None:
+    step_ref = call.name, call.position
     item = item_of_step(call)
     if isinstance(error, RetryLater) and not error._is_last:
-        call.attempt.claim.log("info", with_items(f"step {call.name} {error} (try {number})", item), ref)
+        call.attempt.claim.log("info", with_items(f"step {call.name} {error} (try {try_number})", item), step_ref)
     else:
-        text = with_items(f"step {call.name} failed (try {number}): {summary_of(error)}", item)
-        call.attempt.claim.log("warning", text, ref, {"traceback": trace} if trace else {})
+        text = with_items(f"step {call.name} failed (try {try_number}): {summary_of(error)}", item)
+        call.attempt.claim.log("warning", text, step_ref, {"traceback": trace} if trace else {})
 
 
 @contextmanager
 def _retrying(call: StepCall, failed_at: int, data: dict[str, Any]) -> Iterator[None]:
-    """Show a failure on the run during the delay in this block and the next try, unless the step is stopped."""
-    attempt, shown = call.attempt, {"attempt": data["attempt"], "error": data["error"]}
-    failed = c.FailedTry(failed_at, data["until"] - data["paused"], call.name, shown)
-    attempt.write_buffer.set_retrying(call.position, failed)
+    """Show the step's failure in the run's state during the block, and after it during the next try.
+
+    If the block raises, the step has been stopped, and the failure is no longer shown. `data` is the value of the
+    ``step.retrying`` record.
+    """
+    attempt, summary = call.attempt, {"attempt": data["attempt"], "error": data["error"]}
+    failed_try = c.FailedTry(failed_at, data["until"] - data["paused"], call.name, summary)
+    attempt.write_buffer.set_retrying(call.position, failed_try)
     try:
         yield
     finally:
         attempt.write_buffer.set_retrying(call.position, None)
     now = attempt.worker.clock.now()
-    attempt.write_buffer.set_retrying(call.position, failed._replace(until=now - attempt.claim.state.paused_us))
+    attempt.write_buffer.set_retrying(call.position, failed_try._replace(until=now - attempt.claim.state.paused_us))
 
 
 async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None:
+    """Suspend the step's branch until its next try is due.
+
+    Args:
+        call: the call of the step.
+        until: when the try is due, unless the run is paused meanwhile.
+        paused_us: the run's total pause time when the delay was recorded.
+        event: the number of the event that has recorded the delay.
+
+    Raises:
+        BranchStopped: another branch has failed or won a race.
+    """
     attempt = call.attempt
     if call.branch.is_stopped:
         raise BranchStopped
+    # In a `ctx.first`, even a delay that is over goes through the queue, which orders it among the other branches.
     if call.branch.race is None and until + attempt.claim.state.paused_us - paused_us <= attempt.worker.clock.now():
         return
     wait = Wait()
     attempt.outcome_queue.add_timer(until, paused_us, event, call.branch, wait, is_retry=True)
     if attempt.cancellation.is_cleaning_up:
         attempt.cancellation.clock.exclude_retry_delay(wait.due_at)
+    # An agent's tool errors may be held back until this step ends. Let them check again, since it has to wait.
     if call.branch.group is not None:
         wake_held_errors(attempt)
     await attempt.scheduler.outcome(call.branch, call.position, wait)

@@ -1,4 +1,13 @@
-"""What earlier passes and attempts mean for a step that has no outcome at its position."""
+"""Finds out what earlier passes and attempts mean for a step that has no outcome at its position.
+
+The step may have begun at this position before a crash or parking, and then it continues with its retries. Or a retry
+of the run may have taken another path, so that the outcome of the same call is recorded at another position and can be
+reused. Repeating an effect and skipping one are both harmful, so a person is asked if it is uncertain whether two calls
+are the same, or whether an at-most-once step has had its effect.
+
+`History.reusable` has the records that lost their position in a retry, and `History.undone` the steps that the retry is
+meant to execute again.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +38,12 @@ from osprotocol.protocol.events import STEPS_RUNNING
 
 
 class EarlierWork(NamedTuple):
-    """The `outcome` that spares executing a step, or else how many of its tries have failed so far."""
+    """What earlier passes and attempts have done for a call.
+
+    Attributes:
+        outcome: the outcome to use instead of executing the step; None if the step must be executed.
+        failures: how many tries of the step have already failed.
+    """
 
     outcome: Event | c.Entry | None = None
     failures: int = 0
@@ -39,7 +53,11 @@ _NO_WORK = EarlierWork()
 
 
 async def reuse_earlier_work(call: StepCall, begun: Recorded | None) -> EarlierWork:
-    """Find out whether a step has run before, and ask a person if that is unknown. `begun` is its record here."""
+    """Find out whether a step has run before, and ask a person if that is unknown.
+
+    `begun` is the unfinished record at the step's position, if there is one. An outcome that is returned has been
+    journaled at this position. If the step must be executed, it has received its idempotency key.
+    """
     earlier: Recorded | Match | None = begun
     if begun is None and _may_have_moved(call.attempt):
         earlier = await _find_elsewhere(call)
@@ -63,37 +81,48 @@ async def reuse_earlier_work(call: StepCall, begun: Recorded | None) -> EarlierW
 
 
 def _may_have_moved(attempt: Attempt) -> bool:
-    """Return whether a record has lost its position in a retry, or stands for a changed call."""
+    """Return whether the record of a call may be at another position.
+
+    That is possible if a record has lost its position in a retry, or is provisionally matched to a changed call.
+    """
     history = attempt.history
-    if history.recorded or history.retry_event:  # else the attempt needs no matcher
+    if history.recorded or history.retry_event:  # otherwise, avoid creating the matcher
         return history.has_leftovers or bool(attempt.matcher.provisional)
     return history.has_leftovers
 
 
 async def _find_elsewhere(call: StepCall) -> Recorded | Match | None:
-    """Take the record of the same call, and record its outcome here. Return a `Match` if it may be another call."""
+    """Look for the record of the same call at other positions.
+
+    Returns:
+        The record, which has been taken and journaled at this position, if it is certainly of the same call. A `Match`
+        if it may be of another call, so that a person has to decide. None if the step must be executed.
+    """
     attempt, matcher = call.attempt, call.attempt.matcher
     if attempt.history.reusable:
         await attempt.pass_boundary(call.branch, durable=False)
-        found = matcher.find_reusable(call)
-        if found is None:
+        candidate = matcher.find_reusable(call)
+        if candidate is None:
             matcher.note_divergence(call.position)
-        elif found.match_result is not MatchResult.SAME:
-            return found
+        elif candidate.match_result is not MatchResult.SAME:
+            return candidate
         else:
-            attempt.history.reusable.remove(found.recorded)
-            await record_reused(attempt, call.branch, call.position, found.recorded)
-            return found.recorded
+            attempt.history.reusable.remove(candidate.recorded)
+            await record_reused(attempt, call.branch, call.position, candidate.recorded)
+            return candidate.recorded
     if not _may_have_moved(attempt):
         return None  # other branches have taken all records meanwhile
     if (failed := matcher.find_undone(call)) is not None:
         _warn_of_hosted_cleanup(call, failed.recorded)
-        return None  # it has failed before, and the retry is meant to execute it
+        return None  # the step has failed before, and the retry is meant to execute it
     return await find_uncertain_match(attempt, call.branch, call)
 
 
 def _warn_of_hosted_cleanup(call: StepCall, failed: Recorded) -> None:
-    """Warn if a task of hosted code repeats a failed step whose handler may have finished in the earlier attempt."""
+    """Warn if code in `ctx.host` repeats a failed step although its error handler may already have cleaned up.
+
+    The handler's steps in the earlier attempt may have undone work that the retry keeps.
+    """
     task = call.branch.calling_task
     is_guarded = task is not None and is_before_handler(application_frames(task))
     if is_guarded and (cleanups := cleanups_in_host(call.attempt.history, failed)):
@@ -104,41 +133,45 @@ async def _resume(call: StepCall, unfinished: Recorded) -> Event | c.Entry | Non
     """Continue a step that had begun. Return the outcome that a person chose, or None if it must be executed."""
     begun = unfinished.begun
     if begun is None or begun.type in (POSTPONED, STEPS_RUNNING):
-        return None  # it never ran, or may run twice
+        return None  # the step never ran, or it is allowed to run twice
     if begun.type == "step.retrying":
         await finish_retry_delay(call, begun)
         return None
     await call.attempt.pass_boundary(call.branch, durable=False)
     has_receipt = call.definition.options.transaction is not None and has_receipt_key(call)
     if has_receipt and begun.type == "step.started":
-        return None  # that tells whether it had its effect
+        return None  # the receipt of a transactional step shows whether it has had its effect
     return await _ask_what_happened(call, begun)
 
 
 async def _ask_what_happened(call: StepCall, begun: Event) -> Event | c.Entry | None:
-    """Ask about a step that must not run twice, and was interrupted."""
+    """Ask a person about an interrupted at-most-once step. Return the outcome they choose; None to execute the step."""
     attempt, position = call.attempt, call.position
     prompt = (
         f"Step {call.name!r} was interrupted while it was running, so it may or may not have had its effect. "
         """Answer 'retry' to run it again, or {"action": "skip", "value": ...} to give its result instead."""
     )
     payload = {"reason": "interrupted", "step": call.name, "key": position}
-    here = attempt.history.recorded.get(position)
-    if here is not None and here.is_attention:
-        begun = here.start_record  # the step is from an earlier attempt, so its position has only the request
+    record_at_position = attempt.history.recorded.get(position)
+    if record_at_position is not None and record_at_position.is_attention:
+        begun = (
+            record_at_position.start_record
+        )  # the step is from an earlier attempt, so its position has only the request
     choice = await _request(call, prompt, payload).ask(is_opened=begun.type == "request.opened")
+    # Readers of the run's stream must drop whatever the interrupted try has sent.
     attempt.worker.running.parts.discard(StepParts(attempt.journal, call.name, position, 1))
     return await _record_choice(call, choice)
 
 
 async def _ask_if_undone(call: StepCall) -> EarlierWork:
-    """Ask about a step that must not run twice, if a saga that has rolled back may have executed it."""
+    """Ask a person about an at-most-once step, if a saga that has rolled back may already have executed it."""
     request = await request_after_rollback(call.attempt, call.branch, call)
     return _NO_WORK if request is None else EarlierWork(await _ask_if_same_call(call, request))
 
 
 async def _ask_if_same_call(call: StepCall, request: AttentionRequest) -> Event | c.Entry | None:
-    """Ask about a step that may repeat a call of an earlier attempt."""
+    """Ask a person whether a step repeats an earlier call. Return the outcome they choose; None to execute the step."""
+    # What remains is a step that has recorded its start, or a request about it, and has no outcome.
     await call.attempt.pass_boundary(call.branch, durable=False)
     call.attempt.journal.record(start_entry(call))
     choice = await _request(call, *request).ask(is_opened=False)
@@ -150,7 +183,7 @@ def _request(call: StepCall, prompt: str, payload: dict[str, Any]) -> OutcomeReq
 
 
 async def _record_choice(call: StepCall, choice: Choice) -> Event | c.Entry | None:
-    """Record and return the outcome that a person has chosen, if they have."""
+    """Record and return the outcome that a person has chosen; None if they have chosen to execute the step."""
     match choice:
         case None:
             return None

@@ -1,4 +1,13 @@
-"""`SharingCodec`: stores the outcome of one step together with the changes to the data that it shares."""
+"""Stores the outcome of an agent's step together with the changes that the step has made to shared objects.
+
+The tools of an agent receive live objects, such as its ``deps``, and may change them. A replay skips the step, so its
+record has to include those changes, and the replay has to apply them in the same order. `SharedState`
+(`_runtime/shared_state.py`) computes and applies the changes to one object. `SharingCodec` attaches them to the record
+of one step, and keeps them in order when steps run concurrently.
+
+*Hosted code* is the agent framework's code inside `ctx.host`. Its *hooks* are callbacks that run after a step, and may
+change the objects too. To *settle* is to let the tasks of hosted code run until they all wait.
+"""
 
 from __future__ import annotations
 
@@ -19,15 +28,15 @@ from osprotocol.codec import StepCodec
 from osprotocol.workflow import running
 
 SHARED = "$shared"
-"""The key of the changes in a step's record. The result is then stored next to it."""
+"""The key of the changes in a step's record. A result is then wrapped as ``{"result": ..., "$shared": ...}``."""
 
 
 class _States(dict[int, SharedState]):
-    """By their ids, the objects that steps of this pass share with its code."""
+    """The `SharedState` of each object that steps of this pass share with the workflow, by the object's `id`."""
 
 
 class _ReplayedChanges(NamedTuple):
-    """The recorded changes of a step to one object, which wait for their turn."""
+    """The recorded changes of a step to one object, which wait for their turn to be applied."""
 
     state: SharedState
     action: Callable[[], None]  # applies the changes; it is in `state.waiting` until then
@@ -35,13 +44,17 @@ class _ReplayedChanges(NamedTuple):
 
 
 class SharingCodec(StepCodec[Any]):
-    """The codec of one call. The step's function runs inside `watched`, and the call itself inside `around`.
+    """The codec of one call of a step. The step's function must run inside `watched`, and the call inside `around`.
 
     Args:
-        attempt: whose code makes the call.
-        name: of the step.
-        roots: the live objects, by the names that messages use for them.
-        inner: stores the outcome itself; None for JSON.
+        attempt: the attempt whose code makes the call.
+        name: the name of the step.
+        roots: the shared objects, by the names that messages use for them.
+        inner: the codec that stores the outcome itself; None for plain JSON.
+
+    Attributes:
+        _position: the step's position once a try has begun in this pass; None if the step is replayed.
+        _delivered: set when the call returns or raises to the code that has made it.
     """
 
     def __init__(self, attempt: Attempt, name: str, roots: Mapping[str, Any], inner: StepCodec[Any] | None) -> None:
@@ -54,7 +67,7 @@ class SharingCodec(StepCodec[Any]):
         self._delivered = asyncio.Event()
 
     async def watched(self, body: Callable[[], Awaitable[Any]]) -> Any:
-        """Run one try of the step, and track its changes to the shared data."""
+        """Run one try of the step, and track its changes to the shared objects."""
         step = running.get()
         assert isinstance(step, RunningStep)
         self._position = step.position
@@ -71,15 +84,18 @@ class SharingCodec(StepCodec[Any]):
         return result
 
     async def _await_turn(self) -> None:
-        """Let the code react to the steps that have ended, before changes are recorded.
+        """Before this step's changes are recorded, let hosted code react to the steps that have ended earlier.
 
-        A replay delivers those outcomes first, so a record without the changes of their hooks would undo them.
+        A replay delivers those outcomes first, and runs their hooks. If this record lacked the changes of those hooks,
+        applying it would undo them.
         """
         hosted, states = hosting.get(), self._states.values()
         is_settled = False
         while hosted is not None and any(state.is_contended for state in states):
-            if earlier := [one for state in states for one in state.undelivered if one is not self._delivered]:
-                await earlier[-1].wait()
+            if earlier_deliveries := [
+                delivery for state in states for delivery in state.undelivered if delivery is not self._delivered
+            ]:
+                await earlier_deliveries[-1].wait()
                 is_settled = False
             elif is_settled:
                 break
@@ -88,7 +104,7 @@ class SharingCodec(StepCodec[Any]):
                 is_settled = True
 
     async def around(self, call: Callable[[], Awaitable[Any]]) -> Any:
-        """Run the call, and return its outcome once the shared data is in the state that it had at that outcome."""
+        """Make the call, and return its outcome once the shared objects are as they were when the step ended."""
         states_by_id = self._attempt.local(_States)
         for name, root in self._roots.items():
             self._states[name] = states_by_id[id(root)] = states_by_id.get(id(root)) or self._new_state(name, root)
@@ -120,6 +136,7 @@ class SharingCodec(StepCodec[Any]):
         )
 
     async def _catch_up(self) -> None:
+        """Apply the replayed changes of this step, after all changes that were recorded before them."""
         hosted = hosting.get()
         for state, action, settles in self._replayed:
             # The changes include those of hooks that ran after the earlier steps had ended.
@@ -131,7 +148,7 @@ class SharingCodec(StepCodec[Any]):
             state.catch_up(action)
 
     def changes(self) -> dict[str, Any] | None:
-        """Return the changes to store in the step's record. Call it after the step has ended.
+        """Return the changes to store in the step's record; None if there are none. Call this after the step has ended.
 
         Raises:
             WorkflowDefinitionError: a change cannot be stored.
@@ -139,15 +156,18 @@ class SharingCodec(StepCodec[Any]):
         for name, state in self._states.items() if self._position is not None else ():
             if (record := state.record(self._position or "", self._name)) is not None:
                 self._changes_by_name[name] = record
+                # Release 0.2.0 ignored changes of this kind, so its workers must not execute the run.
                 if state.has_new_changes:
                     self._attempt.write_buffer.require_format(STABLE_REPLAY)
         return {"step": self._position, "objects": self._changes_by_name} if self._changes_by_name else None
 
     def replay(self, record: dict[str, Any]) -> None:
-        """Queue the changes in the step's record, to be applied in order.
+        """Queue the changes from the step's record, to be applied in order.
+
+        This does nothing if the step was executed in this pass, because the objects already have its changes.
 
         Raises:
-            LookupError: one changes an object that the step no longer receives.
+            LookupError: the record changes an object that the step no longer receives.
         """
         for name, changes in record["objects"].items() if self._position is None else ():
             if name not in self._states:
@@ -163,11 +183,14 @@ class SharingCodec(StepCodec[Any]):
         except Unwind:
             if hosting.get() is None:
                 raise
+            # The changes do not fit the code, so the run has been stopped. Hosted code gets a cancel instead of
+            # `Unwind`.
             raise asyncio.CancelledError("the run no longer runs here") from None
 
     def dump(self, value: Any) -> Any:
         data = value if self._inner is None else self._inner.dump(value)
         changes = self.changes()
+        # A result that happens to look like the wrapper is wrapped too, so that `load` cannot misread it.
         return data if changes is None and not _is_envelope(data) else {"result": data, SHARED: changes}
 
     def load(self, data: Any) -> Any:

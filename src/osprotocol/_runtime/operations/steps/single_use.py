@@ -1,4 +1,14 @@
-"""Tracks what a step consumes or changes outside its own copies: iterators, streams, objects and closures."""
+"""Detects what a step consumes or changes besides its own copies of the arguments.
+
+A step gets copies of the data in its arguments, but iterators, streams, live objects and closures cannot be copied. A
+replay skips the step, so it neither advances those iterators nor changes those objects, and later code would see
+something else than on the first pass. This module has three checks for that. `register_iterators` catches a second step
+that gets the same iterator. `Bookmarks` rewinds iterators between the tries of one step. `Originals` warns of changed
+objects.
+
+An `Identity` describes what one call receives. Its *scope* is what exists outside the run, such as module-level
+variables, which a replay is not expected to restore.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +32,7 @@ from osprotocol.errors import InvalidValueError
 from osprotocol.protocol._observers import unobserved
 
 _WATCHED_PARTS = 500
+"""How many objects and items `Originals` compares for one step. This bounds its cost; further changes go unnoticed."""
 _ADVICE = "pass a list or bytes instead, or open it in the step"
 
 
@@ -29,8 +40,9 @@ class IteratorUse(NamedTuple):
     """The step that last received an iterator.
 
     Attributes:
-        iterator: returns the iterator, if it still exists.
-        is_replayed: the step was not executed here, so what it had read is still in the iterator.
+        iterator: returns the iterator; None once it has been freed, after which its `id` may be reused.
+        step: the name of the step.
+        is_replayed: the step was not executed in this pass, so the items that it had read are still in the iterator.
     """
 
     iterator: Callable[[], Any]
@@ -39,38 +51,42 @@ class IteratorUse(NamedTuple):
 
 
 class _IteratorUses(dict[int, IteratorUse]):
-    """By the id of an iterator, the step that received it in this pass."""
+    """The last use of each iterator in this pass, by the iterator's `id`."""
 
 
 def note_replayed(attempt: Attempt, name: str, identity: Identity) -> None:
-    """Note that a step's result came from the journal, so that it read nothing from its iterators."""
+    """Note that the result of the step `name` came from the journal, so that its iterators are still unread."""
     for source in _sources(identity):
         attempt.local(_IteratorUses)[id(source)] = IteratorUse(_reference(source), name, True)
 
 
 def register_iterators(attempt: Attempt, name: str, position: str, identity: Identity) -> None:
-    """Register the iterators of a step that is about to be executed.
+    """Register the iterators of a step that is about to be executed, and check whether an earlier step has had them.
+
+    If an executed step has, this pass is still correct but a replay would not be, so the run gets a warning.
 
     Raises:
-        Unwind: one of them still has items that a replayed step had consumed; a person is asked.
-        InvalidValueError: that would happen after a replay, and the workflow is strict.
+        Unwind: an iterator still has the items that a replayed step had consumed. The run is stopped for a person.
+        InvalidValueError: instead of the warning, if the workflow is strict.
     """
     iterator_uses = attempt.local(_IteratorUses)
     sources = _sources(identity)
-    reused = [one for one in sources if id(one) in iterator_uses and iterator_uses[id(one)].iterator() is one]
-    uses = [iterator_uses[id(one)] for one in reused if not identity.is_shared(one)]
-    replayed = next((reader for reader in uses if reader.is_replayed), None)
-    if replayed is not None:
+    reused = [
+        source for source in sources if id(source) in iterator_uses and iterator_uses[id(source)].iterator() is source
+    ]
+    earlier_uses = [iterator_uses[id(source)] for source in reused if not identity.is_shared(source)]
+    replayed_use = next((use for use in earlier_uses if use.is_replayed), None)
+    if replayed_use is not None:
         text = (
-            f"At position {position}, step {name} gets an iterator that step {replayed.step} has read from, but a "
+            f"At position {position}, step {name} gets an iterator that step {replayed_use.step} has read from, but a "
             f"replay does not read it again, so it would get the same items; {_ADVICE}"
         )
         attempt.stop_for_mismatch(
-            Difference(position, f"step {replayed.step}", f"step {name} with the same iterator", text, {})
+            Difference(position, f"step {replayed_use.step}", f"step {name} with the same iterator", text, {})
         )
         raise Unwind
-    if uses:
-        problem = f"is an iterator that step {uses[0].step} has read from, so a replay cannot continue here; {_ADVICE}"
+    if earlier_uses:
+        problem = f"is an iterator that step {earlier_uses[0].step} has read from, so a replay cannot continue here; {_ADVICE}"
         error = InvalidValueError(f"an argument of step {name!r}", (("$", problem),))
         if attempt.claim.workflow.strict:
             raise error
@@ -80,26 +96,33 @@ def register_iterators(attempt: Attempt, name: str, position: str, identity: Ide
 
 
 class Bookmarks:
-    """The read positions of a call's iterators before its first try."""
+    """The read positions of a call's iterators before its first try, so that a retry gets the same items."""
 
     def __init__(self, identity: Identity) -> None:
         self._identity = identity
-        self._marks = [(one, bookmark(one)) for one in iterators_of(identity)]
+        self._marks = [(iterator, bookmark(iterator)) for iterator in iterators_of(identity)]
 
     def rewind(self, *, is_still_reading: bool) -> str | None:
-        """Rewind the iterators for another try. Return why that is not possible, or None."""
-        argument_ids = {id(one) for one in _in_arguments(self._identity)}
+        """Rewind the iterators for another try. Return None on success, and otherwise a text that says why not.
+
+        `is_still_reading` says that the thread of the last try is still executing, which rules out any rewind.
+        """
+        argument_ids = {id(iterator) for iterator in _in_arguments(self._identity)}
         for iterator, restore in self._marks:
             # An iterator from outside the run is meant to keep advancing, as a global would.
             must_rewind = id(iterator) in argument_ids or not self._identity.is_shared(iterator)
             if must_rewind and (is_still_reading or not restore()):
-                kind = type(iterator).__name__
-                return f"not tried again, because the last try may have read from its {kind} iterator; {_ADVICE}"
+                class_name = type(iterator).__name__
+                return f"not tried again, because the last try may have read from its {class_name} iterator; {_ADVICE}"
         return None
 
 
 class Originals:
-    """The data and the objects of its run that a step receives without a copy, as they are before it executes."""
+    """A snapshot of the workflow's data and objects that a step receives without a copy, taken before it executes.
+
+    For example, a step that appends to a list in its closure changes the workflow's own list. The comparison is a
+    heuristic that leads only to a warning. `unobserved` keeps its reads from counting as reads by the user's code.
+    """
 
     @unobserved
     def __init__(self, identity: Identity) -> None:
@@ -111,38 +134,55 @@ class Originals:
         return Snapshot("", self._objects, partial(self._extent_of, {}, self._limit()), self._limit())
 
     def _limit(self) -> Callable[[Any], bool]:
-        """Return a filter that skips module-level data, and whatever exceeds `_WATCHED_PARTS`."""
-        left = _WATCHED_PARTS
+        """Return a new filter that skips module-level data, and everything beyond a total of `_WATCHED_PARTS` parts."""
+        parts_left = _WATCHED_PARTS
 
         def skips(value: Any) -> bool:
-            nonlocal left
+            nonlocal parts_left
             size = 1 + (base.__len__(value) if (base := base_of(type(value))) else 0)
-            if size > left or (kind_of(value) not in LIVE and self._scope.name_of(value) is not None):
+            if size > parts_left or (kind_of(value) not in LIVE and self._scope.name_of(value) is not None):
                 return True
-            left -= size
+            parts_left -= size
             return False
 
         return skips
 
-    def _extent_of(self, known: dict[int, bool], skips: Callable[[Any], bool], instance: Any) -> Extent:
+    def _extent_of(self, holds_only_data_by_id: dict[int, bool], skips: Callable[[Any], bool], instance: Any) -> Extent:
+        """Return which attributes of an object to compare.
+
+        A library's client and a module-level object have none, and an object that holds more than data has only its
+        public attributes compared.
+        """
         cls, scope = type(instance), self._scope
         is_service = kind_of(instance) == "object" and (is_native(cls) or scope.is_infrastructure(cls.__module__))
         if is_service or scope.name_of(instance) is not None:
             return "none"
-        return "all" if scope.holds_only_data(instance, known, skips) else "public"
+        return "all" if scope.holds_only_data(instance, holds_only_data_by_id, skips) else "public"
 
     @unobserved
     def warn_of_changes(self, attempt: Attempt, branch: Branch, name: str) -> None:
-        """Warn if the step has changed one, unless other code of the workflow may have done that meanwhile."""
+        """Warn if the step `name` has changed an object of the snapshot.
+
+        There is no warning if other code of the workflow may have made the change: another branch, or a task that code
+        in `ctx.host` has created.
+        """
         if branch.has_code_beside or ((hosted := hosting.get()) is not None and hosted.numbering.root.born):
             return
+        # Each change is a list of the containers on the way to it, from the outermost.
         changed = [[value] for value, before in self._watched if has_changed(value, before)]
-        differences = without_renewals(self._before.differences(self._snapshot()), lambda one: kind_of(one) == "object")
-        changed += [[node.holder for node in one.node.lineage[1:]] for one in differences if self._matters(one)]
+        # A client that renews its credentials has not changed in a way that matters.
+        differences = without_renewals(
+            self._before.differences(self._snapshot()), lambda value: kind_of(value) == "object"
+        )
+        changed += [
+            [node.holder for node in difference.node.lineage[1:]]
+            for difference in differences
+            if self._matters(difference)
+        ]
         for holders in changed:
             if not any(map(self._scope.reaches, holders)):
-                what = f"a {type(holders[0]).__name__} of its workflow"
-                text = f"step {name!r} has changed {what}, which a replay will not do; return it instead"
+                description = f"a {type(holders[0]).__name__} of its workflow"
+                text = f"step {name!r} has changed {description}, which a replay will not do; return it instead"
                 attempt.claim.warn_once(text)
 
     def _matters(self, difference: Change) -> bool:
@@ -156,21 +196,28 @@ class Originals:
 
 
 def _in_arguments(identity: Identity) -> list[Any]:
+    """Return the single-use iterators in a call's arguments, without those in its closure or its object."""
     content = identity.arguments.content
     return [] if content is None else [live for _, live in content.live if is_single_use(live)]
 
 
 def iterators_of(identity: Identity) -> list[Any]:
-    """Return what a call receives that can be read only once."""
-    return list({id(one): one for one in (*_in_arguments(identity), *identity.captured_state.iterators)}.values())
+    """Return the iterators and streams that a call receives, in its arguments or otherwise, without duplicates."""
+    return list(
+        {id(iterator): iterator for iterator in (*_in_arguments(identity), *identity.captured_state.iterators)}.values()
+    )
 
 
 def _sources(identity: Identity) -> list[Any]:
+    """Return a call's iterators and the iterators that they read from, as ``islice(rows, 10)`` reads from ``rows``."""
     return [source for iterator in iterators_of(identity) for source in sources_of(iterator)]
 
 
 def _reference(iterator: Any) -> Callable[[], Any]:
-    """Return a reference, weak where possible, so that files are closed when the workflow is done with them."""
+    """Return a function that returns the iterator.
+
+    The reference is weak where possible, so that files are closed when the workflow is done with them.
+    """
     try:
         return weakref.ref(iterator)
     except TypeError:

@@ -176,6 +176,10 @@ class Try:
                     slots.on_step_end(claim, self.started_at)
 
     async def _run(self, enter_span: Callable[[], None] | None) -> tuple[bytes, Any]:
+        """Call the function where its options require, under its timeouts. Return and raise as `execute` does.
+
+        `enter_span` makes the try's tracing span the current span; it is None if the run is not traced.
+        """
         attempt, branch, definition = self._call.attempt, self._call.branch, self._call.definition
         step, timer, variables = self._begin(enter_span)
         function, args, kwargs = step.call

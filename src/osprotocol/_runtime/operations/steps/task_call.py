@@ -1,4 +1,9 @@
-"""`PlainTaskCall`: the step of a new task with a long input of plain JSON, which is not inspected or copied again."""
+"""A shortcut for the single step of a task whose input is long and plain JSON.
+
+An ordinary call inspects and copies its arguments before the first try, which is expensive for a long input. A new task
+needs neither: no record exists to compare the call with, and no workflow code refers to the arguments. If they are
+needed after all, they can be loaded from the run's input again. `execute.py` uses `PlainTaskCall` where `fits` allows.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +22,16 @@ from osprotocol.workflow import StepDefinition
 
 
 class PlainTaskCall(StepCall):
-    """A call whose first try gets the arguments as they were loaded, because nothing else refers to them.
+    """A call whose first try gets the arguments as they were loaded, without a copy.
 
-    If that try simply returns, its record has only the digests of their data, by which every release matches it.
-    Any other record or try loads the arguments again, and is that of any step.
+    If that try simply returns, its record has only the digests of the arguments' data, by which every release can match
+    it. Before any other record or try, the arguments are loaded again, since the first try may have changed them. From
+    then on, the call behaves like any `StepCall`.
+
+    Attributes:
+        _declared: the step's definition before anything has wrapped it.
+        _reload: loads the arguments again; None once the call has been described fully.
+        _variables: the context variables at the time of the call.
     """
 
     __slots__ = ("_declared", "_has_tried", "_reload", "_variables")
@@ -34,7 +45,11 @@ class PlainTaskCall(StepCall):
 
     @staticmethod
     def fits(attempt: Attempt, definition: StepDefinition) -> bool:
-        """Return whether a task's call has no record to be compared with, and can as well be described later."""
+        """Return whether the shortcut applies to a task's call.
+
+        It does if there is no record to compare the call with, and describing the call later would give the same
+        digest. That requires a plain function, and no context variables set by the workflow.
+        """
         history = attempt.history
         is_new = attempt.claim.state.origin is None and not (history.has_operations or history.crashes)
         return is_new and bool(definition.origin) and not attempt.caller.own_variables()
@@ -49,6 +64,7 @@ class PlainTaskCall(StepCall):
         return super().arguments_for_try()
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
+        # A retry of the run has to match this record with a call, and needs the full digest for that.
         may_be_retried = (
             type != "step.completed" or self.attempt.claim.is_over or self.attempt.cancellation.is_delivered
         )
@@ -61,10 +77,12 @@ class PlainTaskCall(StepCall):
         return super().excerpt(failures)
 
     def _describe_fully(self) -> None:
+        """Load the arguments again and compute the full digest, unless that has already been done."""
         if self._reload is None:
             return
-        executed = self.definition  # perhaps a wrapper by now
+        executed_definition = self.definition  # perhaps a wrapper by now
         self.describe_as(self._declared, Arguments(*self._reload()))
-        self._variables.run(self.complete)  # a timer that records a long step has other variables
-        self.redefine(executed)
+        # The digest depends on context variables, and the timer that records long steps calls this with other ones.
+        self._variables.run(self.complete)
+        self.redefine(executed_definition)
         self._reload = self.identity = None

@@ -100,6 +100,7 @@ class _Deadline:
         self._ms, self._is_idle = ms, is_idle
         self._clock = step.run.owner.clock
         self._countdown = Countdown(self._clock, ms)
+        # Only a step that runs on the event loop gets more time after the loop was blocked, and only once.
         self._may_extend = step.slots is None
 
     def start(self) -> None:

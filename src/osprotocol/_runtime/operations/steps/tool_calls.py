@@ -1,6 +1,8 @@
-"""Stores the records of agents' tool calls.
+"""Stores what agent adapters need to remember about a tool call, such as the rule that was applied to it.
 
-Each is the value of a marker: it takes no position, a running step can write it, and a retry inherits it.
+The data is the value of a *marker*, a journal record that takes no position in the order of operations. So it can be
+written while a step is running, it does not shift the positions of other operations, and a retry of the run inherits
+it. Adapters get a `MarkerStorage` through `_runtime/adapters.py`.
 """
 
 from __future__ import annotations
@@ -28,11 +30,11 @@ _GONE = "the run no longer runs here"
 
 
 class _Counts(Counter[tuple[str, type, str]]):
-    """How often this pass has made each call."""
+    """How often this pass has made each call, by position, kind of marker and digest of the call."""
 
 
 class MarkerStorage:
-    """The `CallStorage` of one call. It works in any thread."""
+    """Loads and saves the fields of one tool call, from any thread. It implements the adapters' `CallStorage`."""
 
     def __init__(self, attempt: Attempt, position: str, marker: ToolCall | Verdict) -> None:
         self._attempt = attempt
@@ -40,21 +42,26 @@ class MarkerStorage:
         self._marker = marker
 
     def load(self) -> dict[str, Any]:
-        """Return the stored fields."""
+        """Return the stored fields; an empty dict if nothing was saved."""
         text = self._attempt.history.markers.value_of(self._position, self._marker)
         if text is None:
             return {}
+        # A large value is stored outside the journal, which has only a placeholder.
         if needs_loading(text):
             text = self._on_loop(partial(self._fetch, text)).result()
         fields: dict[str, Any] = decode(expanded(text))
         return fields
 
     def save(self, data: bytes, *, is_awaited: bool) -> Future[None]:
-        """Replace the stored fields."""
+        """Replace the stored fields with the JSON `data`.
+
+        With `is_awaited`, the returned future is done once the write is durable, and fails with a `CancelledError` if
+        the run has left this worker. Without it, the future must not be awaited, since it may never be done.
+        """
         return self._on_loop(partial(self._write, data, is_awaited))
 
     def after_replay(self, save: Callable[[], None]) -> None:
-        """Call a function once the code is known to fit the journal."""
+        """Call `save` once the replay has shown that the code fits the journal. A later call replaces a pending one."""
         self._attempt.journal.after_replay(self, save)
 
     def _fetch(self, text: str, done: Future[str]) -> None:
@@ -66,6 +73,7 @@ class MarkerStorage:
             write_buffer.require_format(SAFE_RECOVERY)
         self._attempt.journal.mark(self._position, self._marker, write_buffer.storable(data), critical=is_awaited)
         if is_awaited:
+            # Writes commit in order, so the commit of this empty one shows that the marker is durable.
             write_buffer.transact(lambda _: None, partial(self._on_commit, done))
 
     def _on_commit(self, done: Future[None], operation: Operation) -> None:
@@ -78,7 +86,9 @@ class MarkerStorage:
             done.set_result(None)
 
     def _on_loop(self, work: Callable[[Future[Any]], None]) -> Future[Any]:
+        """Run `work` on the event loop, and return the future that it receives and has to complete."""
         done: Future[Any] = Future()
+        # A running future cannot be cancelled by its waiter, so setting its result later cannot fail.
         done.set_running_or_notify_cancel()
 
         def run() -> None:
@@ -95,7 +105,20 @@ class MarkerStorage:
 
 
 def next_storage(kind: type[ToolCall | Verdict], call: object, tool: str, arguments: Any) -> MarkerStorage | None:
-    """Count a call of the workflow's own code, and return its storage; None elsewhere."""
+    """Return the storage for the next tool call that the workflow's own code makes.
+
+    Equal calls are numbered in their order, so that each gets its own storage, and the same storage on replay.
+
+    Args:
+        kind: the class of the marker.
+        call: what identifies the call besides its tool and arguments. If it is empty in `ctx.host`, the calling task is
+            used instead.
+        tool: the name of the tool.
+        arguments: the tool's arguments.
+
+    Returns:
+        None outside of the workflow's own code, for example inside a step, or if the run has left this worker.
+    """
     attempt = executing_attempt.get()
     if attempt is None or attempt.claim.is_over or not isinstance(running.get(), OwnCode):
         return None

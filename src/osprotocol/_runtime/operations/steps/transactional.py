@@ -1,6 +1,10 @@
-"""Transactional steps: one transaction holds the application's rows and a receipt, so the rows are written once.
+"""Runs steps with ``transaction=`` inside a transaction of the application's database, exactly once.
 
-The key of the receipt has a random part, which is journaled before the first try. The idempotency key alone would not
+The journal may be in another database, so a crash can come between the application's commit and the step's record. The
+transaction therefore also writes a *receipt*, a row with the step's result. A later try that finds the receipt returns
+its result instead of writing the rows again. `_runtime/receipts/` implements that for Django and SQLAlchemy.
+
+The key of the receipt has a random part, which is journaled before the first try. The usual idempotency key would not
 do: a run that is deleted and started again with the same key has the same id, and so do the runs of two tests.
 """
 
@@ -25,18 +29,22 @@ from osprotocol.workflow import StepDefinition
 
 
 def has_receipt_key(call: StepCall) -> bool:
-    """Return whether an earlier try of this call was transactional. A fork has another root, and so writes again."""
+    """Return whether a call's idempotency key is that of a receipt, because an earlier try was transactional.
+
+    The keys of a fork have another prefix, so a fork ignores its source's receipts and writes the rows again.
+    """
     key = call.key or ""
     return key.startswith(f"{call.attempt.claim.state.root_of_steps}:") and RECEIPT_MARK in key
 
 
 def add_receipt(call: StepCall) -> None:
-    """Give the call the key of its receipt, and a function that runs in the transaction."""
+    """Wrap a call's function so that it runs in the transaction, and make the receipt's key its idempotency key."""
     key, definition, source = call.key, call.definition, call.definition.options.transaction
     if key is None or not has_receipt_key(call):
         key = f"{call.attempt.claim.state.root_of_steps}:{call.position}{RECEIPT_MARK}{random_uuid()[-12:]}"
     assert source is not None
     receipt = Receipt(key, call.name, definition.result.load, functools.partial(_dump, call.attempt, definition))
+    # A string is the alias of a Django database. Anything else creates SQLAlchemy sessions.
     if isinstance(source, str):
         from osprotocol._runtime.receipts import with_django
 
@@ -59,7 +67,11 @@ def add_receipt(call: StepCall) -> None:
 
 
 def _dump(attempt: Attempt, definition: StepDefinition, value: Any) -> tuple[str, Any]:
-    """Encode a result before the commit, so that one that cannot be stored rolls the rows back."""
+    """Return a result as it is stored, and as the workflow receives it.
+
+    This is called before the commit, so the transaction is rolled back if the result cannot be stored, or if the step
+    has been cancelled or has timed out.
+    """
     report = functools.partial(report_losses, attempt)
     data, result = definition.result.dump(definition.result.drain(value), report)
     if current_step().cancelled.is_set():
@@ -68,10 +80,10 @@ def _dump(attempt: Attempt, definition: StepDefinition, value: Any) -> tuple[str
 
 
 def check_declared_transactions() -> None:
-    """Check the transaction of every step that was defined, without connecting.
+    """Check the ``transaction=`` option of every step that has been defined, without connecting to a database.
 
     Raises:
-        InvalidOptionError: one of them cannot work.
+        InvalidOptionError: the option of some step cannot work.
     """
     for step, (source, is_async) in transactions.declared.items():
         if isinstance(source, str):
@@ -89,7 +101,10 @@ def check_declared_transactions() -> None:
 
 
 def _check_file(step: str, path: str | Path) -> None:
-    """Reject the SQLite file of the runs, which `sqlite3` may not open. This neither creates nor reads a file."""
+    """Reject an application database that is the SQLite file of the runs. This neither creates nor reads a file.
+
+    The engine raises `SecondLibraryError` when `sqlite3` tries to open that file, so the check attempts just that.
+    """
     import sqlite3
 
     try:
