@@ -1,4 +1,10 @@
-"""`Checkpoints`: what the tries of one step have saved. They save in memory, and the event loop stores the newest."""
+"""Keeps the checkpoints that a running step saves, and writes them to the store.
+
+A *checkpoint* is a value from which a long step continues after a failure or a crash. A step may save very often and
+from any thread, so a save only changes memory. The event loop writes the newest value periodically and when a try
+fails. Checkpoints are rows outside the journal, which gets only a *marker*: a record which says that steps of this name
+have checkpoints to look for. `_runtime/operations/steps/checkpoint.py` loads them.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +21,20 @@ from osprotocol.errors import EngineClosedError
 
 
 class Checkpoints:
-    """The checkpoint of one call of a step, as JSON. In the step of an agent, each tool call has its own, by its key.
+    """The checkpoints of one call of a step, as JSON, shared by all its tries.
+
+    An ordinary step has one checkpoint, whose `call_key` is empty. In the step of an agent, each tool call has its own,
+    under the idempotency key of that tool call.
 
     Args:
-        journal: of the step's run.
-        owner: the call.
-        loaded: the stored values from which it continues. They are stored again, as those of this run.
+        journal: the journal of the step's run.
+        owner: identifies the call of the step in the stored rows.
+        loaded: the stored values from which the step continues. They are stored again, so that they belong to this run.
+
+    Attributes:
+        _unstored: the values that have changed since the last `store`.
+        _has_rows: the store may have rows that `delete` must remove.
+        _has_advanced: the step has saved a value that differs from the loaded one.
     """
 
     def __init__(self, journal: Journal, owner: CheckpointOwner, loaded: Mapping[str, str]) -> None:
@@ -36,14 +50,14 @@ class Checkpoints:
         return self._value_by_key.get(call_key)
 
     def save(self, call_key: str, value: str) -> None:
-        """Replace the value, from any thread."""
+        """Replace a value in memory. This may be called from any thread."""
         with self._lock:
             if self._value_by_key.get(call_key) != value:
                 self._value_by_key[call_key] = self._unstored[call_key] = value
                 self._has_advanced = True
 
     def store(self) -> None:
-        """Write what has changed, ahead of the attempt's later records. Nothing waits for that."""
+        """Queue a write of the changed values, ahead of the attempt's later records. Nothing waits for its commit."""
         claim = self._journal.claim
         if not self._unstored or claim.is_over:
             return
@@ -57,17 +71,22 @@ class Checkpoints:
             put_checkpoints(transaction, claim.key, epoch, self._owner, values, now)
 
         def done(operation: Operation) -> None:
+            # After a failed write, the next `store` writes all values again.
             if operation.error is not None:
                 with self._lock:
                     self._unstored = dict(self._value_by_key)
 
-        # Not through the attempt's buffer: a failed write there would cut the step off.
+        # This bypasses the attempt's write buffer, where a failed write would end the attempt and interrupt the step.
         with suppress(EngineClosedError):
             claim.owner.writer.put(FunctionOperation(put, done, is_pure=True))
         self._journal.write_buffer.end_group()
 
     def _mark_run(self) -> None:
-        """Tell later passes to look for checkpoints. After a crash, a new record also shows that the run advances."""
+        """Journal the marker that makes later passes look for checkpoints of this step.
+
+        After a crash, the marker is written again once the step has saved something new. Any new record resets the
+        run's count of crashes, so a run that keeps advancing is not stopped for crashing too often.
+        """
         journal, marker = self._journal, SavesCheckpoints(self._owner.step)
         has_survived_crash = journal.claim.state.deaths > 0 and self._has_advanced
         if has_survived_crash or not journal.history.markers.has(WHOLE_RUN, marker):
@@ -75,19 +94,19 @@ class Checkpoints:
                 journal.mark(WHOLE_RUN, marker, str(journal.claim.epoch))
 
     def delete(self) -> None:
-        """Delete what is stored, in the commit of the attempt's next record."""
+        """Delete the stored checkpoints of the step, in the same commit as the attempt's next record."""
         if self._has_rows:
             delete_stored(self._journal, self._owner.step_key)
 
 
 def delete_stored(journal: Journal, step_key: str | None) -> None:
-    """Delete the stored checkpoints of a step, or with None all of the run."""
-    run, epoch = journal.claim.key, journal.claim.epoch
-    journal.write_buffer.transact_aside(lambda transaction: delete_checkpoints(transaction, run, epoch, step_key))
+    """Delete the stored checkpoints of the step with the idempotency key `step_key`, or with None those of the run."""
+    run_key, epoch = journal.claim.key, journal.claim.epoch
+    journal.write_buffer.transact_aside(lambda transaction: delete_checkpoints(transaction, run_key, epoch, step_key))
 
 
 def delete_leftovers(journal: Journal) -> None:
-    """Delete the checkpoints of a chapter that has come to its end, so that none of its steps executes again."""
+    """Delete all checkpoints of a run whose chapter has ended, since none of that chapter's steps executes again."""
     markers = journal.history.markers
     if markers.stored and any(markers.of(SavesCheckpoints)):
         delete_stored(journal, None)

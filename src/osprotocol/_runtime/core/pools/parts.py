@@ -1,4 +1,15 @@
-"""Stores the parts that running steps stream, outside the journal, so that readers in any process can follow them."""
+"""Stores the parts that running steps stream, so that readers in any process can follow them.
+
+A *part* is a JSON value that a step sends with `current_step().send`, such as a chunk of a model's answer. Parts are
+too many for the journal, so they go to the table ``parts``, and are deleted soon after their try has ended. A workflow
+with ``keep_stream`` also stores them for good, as *segments* in ``kept_parts``. `StepParts` buffers the parts of one
+try, and `LiveParts` writes the buffers of all steps of the worker in shared commits.
+
+Parts are numbered within their run, and a skipped number tells readers that parts were dropped. Two kinds of rows have
+no parts. An *end marker* (data None) ends a try. A *reset* (data ``[]``) has the number of another try, which makes
+readers discard the step's earlier parts. A *draft* is any object under which an agent's adapter sends parts that it may
+withdraw later.
+"""
 
 from __future__ import annotations
 
@@ -26,30 +37,38 @@ from osprotocol._values.json import encode
 from osprotocol.errors import EngineClosedError
 
 NO_TRY: Final = 2**31 - 1
-"""The number of a try without parts, which makes readers discard those of the try before. It outlives them."""
+"""The try number of a reset that belongs to no real try. Readers then discard the parts of the step's last try."""
 _ROUND_S = 0.05
+"""The shortest pause between two writes of parts."""
 _FREE = 4
-"""After a write of parts, the next one waits this many times as long as the write took."""
+"""After a write of parts, the next write waits at least this many times as long as the write took."""
 _BYTES_PER_S = 1_048_576
-"""If steps send faster than this, the oldest parts are dropped."""
+"""The highest rate at which parts are written. If steps send faster, their buffers drop the oldest parts."""
 _BYTES_PER_PART = 100
-"""What a part takes in memory besides its JSON."""
+"""The memory that a part takes besides its JSON."""
 _BYTES_PER_ROW = 160
-"""What a row takes in the database besides its texts, with its index entry."""
+"""The space that a row takes in the database besides its texts, including its index entry."""
 _DELETION_ROUND_S = 1.0
-"""Parts are deleted up to this much later than they may be, so that many tries share a commit."""
+"""The shortest pause between two rounds of deletions, so that the deletions of many tries share a commit."""
 _COMPACT_AFTER_BYTES, _BYTES_PER_WRITE = 262_144, 2_048
-"""A kept stream is compacted when a try ends, and when so much was added. Each write counts as some bytes more."""
+"""A kept stream is compacted when a try ends, or after this many bytes. Each write counts `_BYTES_PER_WRITE` extra."""
 
 
 class Row(NamedTuple):
-    """Consecutive parts of one try of a step.
+    """A row of the table ``parts``: consecutive parts of one try of a step, or a marker.
+
+    The query ``add_parts`` depends on the order of the fields, and `epoch` must stay last.
 
     Attributes:
-        number: of the first, in the run.
-        sent_before: how many parts the try had sent before.
-        data: JSON of the list of them; None when the try has ended.
-        epoch: of the claim; None if the stream reads these parts from the kept ones.
+        run: the key of the run.
+        number: the number of the first part within the run.
+        position: the position of the step.
+        name: the name of the step.
+        attempt: the number of the try.
+        sent_before: how many parts the try had sent before these.
+        data: the JSON of the list of parts; None for an end marker.
+        chapter: the chapter of the run.
+        epoch: the epoch of the claim; None if the run's stream reads these parts from ``kept_parts`` instead.
     """
 
     run: int
@@ -64,9 +83,9 @@ class Row(NamedTuple):
 
 
 class _StoredRow(NamedTuple):
-    """What a try remembers of a stored `Row`, to delete the oldest rows when there are too many parts."""
+    """What a try remembers of a stored `Row`, so that it can delete its oldest rows when it has too many parts."""
 
-    number: int  # of the row's first part, in the run
+    number: int  # of the row's first part, within the run
     parts: int
     size_bytes: int
 
@@ -81,24 +100,30 @@ class _SentPart(NamedTuple):
 class _SegmentContent(NamedTuple):
     """The content of a `Segment` of a kept stream, before it has its numbers."""
 
-    numbers: int  # how many it takes: one for each part, or one for a marker
+    numbers: int  # how many numbers it takes: one for each part, or one for a marker
     data: str | None  # JSON of the list of parts; None when the try has ended
 
 
 _RESET = _SegmentContent(1, "[]")
-"""A segment without parts, which makes readers discard those of the try before."""
+"""A segment without parts, which makes readers discard the parts of the step's previous try."""
 _END = _SegmentContent(1, None)
+"""The segment that ends a try."""
 
 
 class StepParts:
     """Buffers the parts that one try of a step sends, from any thread.
 
-    Buffered and stored parts are each bounded by PARTS_PER_STEP and PART_BYTES_PER_STEP: the oldest are dropped.
+    The buffer and the stored rows are each bounded by `PARTS_PER_STEP` and `PART_BYTES_PER_STEP`. Beyond that, the
+    oldest parts are dropped. An instance without parts also serves to address a marker to a step.
 
     Attributes:
-        sent: how many parts so far.
-        taken: how many of them have left the buffer, or were dropped before those.
-        is_kept: the run keeps its stream, so the buffer is bounded by KEPT_STREAM_BYTES instead.
+        attempt: the number of the try.
+        sent: how many parts the try has sent so far.
+        taken: the value of `sent` at the last `take`.
+        is_kept: the run keeps its stream, so the buffer is bounded by `KEPT_STREAM_BYTES` instead.
+        history: the latest parts, whether buffered or stored, for sending them again without a withdrawn draft.
+        _waiting: the buffered parts.
+        _stored: the try's rows in the store, oldest first.
     """
 
     def __init__(self, journal: Journal, name: str, position: str, attempt: int) -> None:
@@ -131,21 +156,27 @@ class StepParts:
             return len(self._waiting) == 1
 
     def forget(self, draft: object) -> bool:
-        """Leave a draft out of what is sent `again`. Return whether readers may have parts of it."""
+        """Remove the parts of a draft from `history`. Return whether readers may have received any of them."""
         with self._lock:
             return self.history.forget(draft)
 
     def again(self) -> StepParts:
-        """Return a buffer that takes over the history, and sends it again. No part may be added meanwhile."""
-        again = StepParts(self.journal, self.name, self.position, self.attempt)
-        again.sent = self.history.dropped
+        """Return a new buffer that takes over `history`, and holds all its parts for sending again.
+
+        The caller must make sure that no part is added meanwhile.
+        """
+        replacement = StepParts(self.journal, self.name, self.position, self.attempt)
+        replacement.sent = self.history.dropped
         for part in self.history:
-            again.add(part.json)
-        again.history, self.history = self.history, SentParts()
-        return again
+            replacement.add(part.json)
+        replacement.history, self.history = self.history, SentParts()
+        return replacement
 
     def take(self, *, is_over: bool = False) -> tuple[int, list[bytes]]:
-        """Empty the buffer. Return how many parts were sent before the buffered ones, and the buffered ones."""
+        """Empty the buffer. Return how many parts were sent before the buffered parts, and the buffered parts.
+
+        With `is_over`, the buffer accepts no further parts.
+        """
         with self._lock:
             self._is_over = self._is_over or is_over
             taken, self._waiting, self._bytes = list(self._waiting), deque(), 0
@@ -154,12 +185,16 @@ class StepParts:
                 self.history.clear()
             return self.sent - len(taken), taken
 
-    def store(self, number: int, parts: int, size: int) -> int | None:
-        """Count parts as stored from `number` on. Return the number up to which older parts must be deleted."""
+    def store(self, number: int, part_count: int, size_bytes: int) -> int | None:
+        """Note that a row with `part_count` parts, numbered from `number`, is being stored.
+
+        Returns:
+            The number of the newest row to delete so that the try stays within its bounds; None if no row must go.
+        """
         delete_through = None
-        self._stored.append(_StoredRow(number, parts, size))
-        self._stored_parts += parts
-        self._stored_bytes += size
+        self._stored.append(_StoredRow(number, part_count, size_bytes))
+        self._stored_parts += part_count
+        self._stored_bytes += size_bytes
         while len(self._stored) > 1 and _is_too_much(self._stored_parts, self._stored_bytes):
             oldest = self._stored.popleft()
             delete_through = oldest.number
@@ -169,23 +204,23 @@ class StepParts:
 
     @property
     def size_bytes(self) -> int:
-        """An estimate of what its stored rows and its end marker take in the database."""
+        """An estimate of the space that the try's stored rows and its end marker take in the database."""
         row_bytes = _BYTES_PER_ROW + len(self.name) + len(self.position)
         return self._stored_bytes + (len(self._stored) + 1) * row_bytes
 
 
 class SentParts(deque[_SentPart]):
-    """The newest parts of a try with their drafts, to be sent again when one draft is withdrawn.
+    """The latest parts of a try with their drafts, so that the rest can be sent again when a draft is withdrawn.
 
     Attributes:
-        dropped: how many older ones it no longer has.
+        dropped: how many older parts were dropped to stay within `_most_bytes`.
     """
 
     dropped = _bytes = 0
     _most_bytes = limits.PART_BYTES_PER_STEP
 
     def add(self, draft: object, part: bytes) -> None:
-        """Note a part. Fewer are kept until the try has a draft."""
+        """Append a part, and drop the oldest parts beyond the size limit. The limit rises once the try uses drafts."""
         if draft is not None:
             self._most_bytes = limits.KEPT_STREAM_BYTES
         self.append(_SentPart(draft, part))
@@ -195,21 +230,21 @@ class SentParts(deque[_SentPart]):
             self.dropped += 1
 
     def forget(self, draft: object) -> bool:
-        """Remove the parts of a draft. Return whether it may have had any."""
-        before = len(self)
+        """Remove the parts of a draft. Return whether the draft may have had any, including among the dropped parts."""
+        count_before = len(self)
         others = [part for part in self if part.draft is not draft]
         self.clear()
         self.extend(others)
         self._bytes = sum(len(part.json) + _BYTES_PER_PART for part in others)
-        return len(others) < before + self.dropped
+        return len(others) < count_before + self.dropped
 
 
-def _is_too_much(parts: int, size: int) -> bool:
-    return parts > limits.PARTS_PER_STEP or size > limits.PART_BYTES_PER_STEP
+def _is_too_much(part_count: int, size_bytes: int) -> bool:
+    return part_count > limits.PARTS_PER_STEP or size_bytes > limits.PART_BYTES_PER_STEP
 
 
 class _EndedTry(NamedTuple):
-    """Stored parts that wait for their deletion. `ended_s` is on the clock of the event loop."""
+    """The stored parts of an ended try, which wait for their deletion. `ended_s` is on the event loop's clock."""
 
     deletion: Deletion
     ended_s: float
@@ -218,7 +253,7 @@ class _EndedTry(NamedTuple):
 
 @dataclass(slots=True)
 class _Batch:
-    """What one commit writes and deletes."""
+    """The rows that one commit writes and deletes. `began_at` is in seconds on the event loop's clock."""
 
     began_at: float
     rows: list[Row] = field(default_factory=list)
@@ -235,15 +270,20 @@ class _Batch:
 
 
 def _event_before(transaction: Transaction, row: Row) -> int | None:
-    """Return the event that a row follows in its run's stream; None if the row is not in the stream."""
+    """Return the number of the journal event that a row follows in its run's stream.
+
+    Return None if the row is not part of the stream, because the run keeps its stream or has left this worker.
+    """
     if row.epoch is None or (state := transaction.state_if_any(row.run)) is None:
         return None
     return state.event if state.is_owned(row.epoch) else None
 
 
 def _allot(next_by_run: WeakKeyDictionary[Claim, int], run: Claim, count: int) -> int:
-    """Take the next numbers of a run, and return the first."""
-    number = max(next_by_run.get(run, 0), run.epoch * NUMBERS)  # a warm attempt outlives its claim
+    """Allocate the next `count` part numbers of a run, and return the first."""
+    # Each epoch has its own range of numbers, so that later claims sort later. A warm attempt gets a new epoch while it
+    # stays in memory, and then jumps to the new range.
+    number = max(next_by_run.get(run, 0), run.epoch * NUMBERS)
     next_by_run[run] = number + count
     return number
 
@@ -259,13 +299,23 @@ def _in_rows(parts: list[bytes]) -> Iterator[list[bytes]]:
 
 
 class LiveParts:
-    """Stores the parts that this process's steps send: the first at once, later ones a few times a second.
+    """Stores the parts that the steps of this process send: the first at once, and later ones a few times a second.
 
-    All steps share a commit, and a step that sends nothing costs none.
+    All steps share a commit, and a step that sends nothing costs none. All methods run on the event loop.
 
     Attributes:
-        run_by_wakeup: the wakeup event of each reader, with the key of its run; set when more parts are stored.
-        ended: by run and position, the tries whose end markers are yet to be stored.
+        run_by_wakeup: the wakeup event of each reader in this process, with the key of the run that it follows. The
+            event is set when more parts of that run are stored.
+        ended: the tries whose end markers have yet to be stored, by run key and position.
+        _next: the next part number of each run in ``parts``.
+        _next_kept: the same for ``kept_parts``.
+        _uncompacted: the bytes added to each kept stream since its last compaction.
+        _sending: the buffers that have parts to write, as an ordered set.
+        _storing: the timer for the next write.
+        _free_at: the earliest time for the next write, on the event loop's clock.
+        _batch: the newest batch. It can be extended while the writer is still in the round `_round`.
+        _in_flight: how many batches are queued or being committed.
+        _expiring: the ended tries whose rows are still stored, oldest first.
     """
 
     def __init__(self, writer: Writer) -> None:
@@ -287,7 +337,10 @@ class LiveParts:
         self._errors = ErrorLog()
 
     def begin(self, step: StepParts) -> None:
-        """Mark a try that may not be the first in a kept stream: readers discard even if it sends nothing."""
+        """Store a reset in a kept stream for a try that may not be the step's first.
+
+        Readers then discard the parts of the earlier try, even if this try sends nothing.
+        """
         if step.attempt > 1 or step.run.epoch > 1:
             self._keep(step, [_RESET])
 
@@ -309,37 +362,42 @@ class LiveParts:
                 self._take(step)
 
     def _take(self, step: StepParts, *, is_over: bool = False) -> None:
-        """Move the buffered parts of a step into the next batch."""
-        if (step.run.key, step.position) in self.ended:  # or the end of an earlier try would end this one
+        """Move the buffered parts of a try into the next batch, and into the kept stream if the run has one."""
+        # Store the end marker of an earlier try first. After these parts, it would end this try.
+        if (step.run.key, step.position) in self.ended:
             self.store_endings()
-        taken = step.taken
-        before, parts = step.take(is_over=is_over)
-        if before > taken:  # an unused number is a gap in the stream
+        taken_before = step.taken
+        sent_before, parts = step.take(is_over=is_over)
+        if sent_before > taken_before:  # the buffer has dropped parts; a skipped number shows readers the gap
             _allot(self._next_kept if step.is_kept else self._next, step.run, 1)
-        kept: list[_SegmentContent] = []
-        for some in _in_rows(parts) if step.is_kept else filter(None, [parts]):
-            data = b"[%b]" % b",".join(some)
-            batch, row = self._next_batch(), self._row(step, before, len(some), data.decode())
+        kept_contents: list[_SegmentContent] = []
+        for row_parts in _in_rows(parts) if step.is_kept else filter(None, [parts]):
+            data = b"[%b]" % b",".join(row_parts)
+            batch, row = self._next_batch(), self._row(step, sent_before, len(row_parts), data.decode())
             batch.rows.append(row)
-            kept.append(_SegmentContent(len(some), row.data))
-            before += len(some)
-            delete_through = step.store(row.number, len(some), len(data))
+            kept_contents.append(_SegmentContent(len(row_parts), row.data))
+            sent_before += len(row_parts)
+            delete_through = step.store(row.number, len(row_parts), len(data))
             if delete_through is not None:
                 batch.deletions.append(Deletion(row.run, row.position, delete_through))
-        if step.is_kept and (kept or is_over):
-            self._keep(step, [*kept, _END] if is_over else kept)
+        if step.is_kept and (kept_contents or is_over):
+            self._keep(step, [*kept_contents, _END] if is_over else kept_contents)
         step.write_buffer.end_group()
 
     def _keep(self, step: StepParts, contents: list[_SegmentContent]) -> None:
-        """Store segments in order with the run's records, so that no step has an outcome without its parts."""
+        """Append segments to a run's kept stream.
+
+        They go through the run's write buffer, in order with its records, so that no step has an outcome without its
+        parts.
+        """
         run, segments = step.run, list[Segment]()
         for count, data in contents:
             first, chapter = _allot(self._next_kept, run, count), step.chapter
             segments.append(Segment(first, first + count - 1, 0, chapter, step.position, step.name, step.attempt, data))
-        added = self._uncompacted.get(run, _COMPACT_AFTER_BYTES) + _BYTES_PER_WRITE
-        added += sum(len(one.data or "") for one in segments)
-        compacts = segments[-1].data is None or added > _COMPACT_AFTER_BYTES
-        self._uncompacted[run] = 0 if compacts else added
+        uncompacted_bytes = self._uncompacted.get(run, _COMPACT_AFTER_BYTES) + _BYTES_PER_WRITE
+        uncompacted_bytes += sum(len(segment.data or "") for segment in segments)
+        compacts = segments[-1].data is None or uncompacted_bytes > _COMPACT_AFTER_BYTES
+        self._uncompacted[run] = 0 if compacts else uncompacted_bytes
 
         def done(operation: Operation) -> None:
             if operation.error is not None:
@@ -350,16 +408,17 @@ class LiveParts:
             write = partial(kept_parts.append, key=run.key, epoch=run.epoch, segments=segments, compacts=compacts)
             step.write_buffer.transact(write, done)
 
-    def _row(self, step: StepParts, before: int, parts: int, data: str | None) -> Row:
+    def _row(self, step: StepParts, sent_before: int, part_count: int, data: str | None) -> Row:
+        """Return a row for the next `part_count` parts of a try, and allocate their numbers. A marker counts as one."""
         run = step.run
-        number = _allot(self._next, run, parts)
+        number = _allot(self._next, run, part_count)
         epoch = None if step.is_kept else run.epoch
-        return Row(run.key, number, step.position, step.name, step.attempt, before, data, step.chapter, epoch)
+        return Row(run.key, number, step.position, step.name, step.attempt, sent_before, data, step.chapter, epoch)
 
     def end(self, step: StepParts) -> None:
         """End a try: store its last parts before its outcome, and its end marker after the outcome."""
         self._sending.pop(step, None)
-        if step.run.is_over:  # readers see that the run is not here any more
+        if step.run.is_over:  # no end marker is needed: readers see that the run has left this worker
             step.take(is_over=True)
             self._schedule_deletion(step, self._row(step, 0, 1, None))
             return
@@ -369,21 +428,28 @@ class LiveParts:
         self.ended[step.run.key, step.position] = step
 
     def discard(self, step: StepParts, *, is_replaced: bool = False) -> None:
-        """End a try, and withdraw all parts with its name and position. If it `is_replaced`, others follow at once."""
+        """End a try, and make readers discard all parts that were sent under its name and position.
+
+        `is_replaced` says that other parts follow at once, so the end marker is stored without delay.
+        """
         self.end(step)
         if step.run.is_over:
             return
-        mark = StepParts(step.journal, step.name, step.position, NO_TRY)
+        reset = StepParts(step.journal, step.name, step.position, NO_TRY)
         if step.is_kept:
-            self._keep(mark, [_RESET])
+            self._keep(reset, [_RESET])
         else:
-            self._next_batch().rows.append(self._row(mark, 0, 1, "[]"))  # deleted with the end marker that follows
+            self._next_batch().rows.append(self._row(reset, 0, 1, "[]"))  # deleted with the end marker that follows
         if is_replaced:
             self.store_endings()
 
     def store_endings(self) -> None:
-        """Store the end markers. They release text that a redactor holds back, so they must precede the run's end."""
-        self._batch = None  # the previous batch may be queued before the outcomes
+        """Store the pending end markers.
+
+        They must precede the end of the run, because a reader that redacts secrets holds back the last text of a try
+        until it sees the marker.
+        """
+        self._batch = None  # start a new batch, since the current one may be queued before the steps' outcomes
         ended, self.ended = self.ended, {}
         for step in ended.values():
             step.write_buffer.end_group()
@@ -392,7 +458,10 @@ class LiveParts:
             self._schedule_deletion(step, row)
 
     def _schedule_deletion(self, step: StepParts, last: Row) -> None:
-        """Delete the parts of a try once its readers have had time to read them, or newer ones need the room."""
+        """Schedule the deletion of a try's rows, up to `last`, for when readers have had time to read them.
+
+        The rows of the oldest tries are deleted sooner if all ended tries together exceed `ENDED_PART_BYTES`.
+        """
         ended = _EndedTry(Deletion(last.run, last.position, last.number), loop_s(self._loop), step.size_bytes)
         self._expiring.append(ended)
         self._expiring_bytes += ended.size_bytes
@@ -423,7 +492,7 @@ class LiveParts:
             self._deletion_timer.cancel()
 
     def _next_batch(self) -> _Batch:
-        """Return the batch of the next commit, which can still be extended."""
+        """Return the batch of the next commit, queueing a new batch if the last one can no longer be extended."""
         if self._batch is None or self._round != self._writer.round:
             batch = self._batch = _Batch(loop_s(self._loop))
             self._round = self._writer.round
@@ -433,6 +502,7 @@ class LiveParts:
         return self._batch
 
     def _written(self, batch: _Batch, operation: Operation) -> None:
+        """After the commit of a batch, schedule the next write and wake the readers. A failed write is not repeated."""
         self._in_flight -= 1
         now, size = loop_s(self._loop), sum(len(row.data or "") for row in batch.rows)
         if size:

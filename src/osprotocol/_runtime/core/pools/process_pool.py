@@ -1,4 +1,11 @@
-"""`StepProcesses`: the processes of a worker, one for each core, and the calls that they execute."""
+"""`StepProcesses`: the pool of processes in which a worker executes steps with ``process=True``.
+
+The pool has up to one process for each core, and starts them on demand. Unlike a `ProcessPoolExecutor`, it can kill a
+single call, together with everything that the call has started. A `Session` is the worker's handle on one process.
+
+A process ends in one of two ways. It is *retired* when it has no call: it exits normally, and is killed only if that
+takes too long. Or it is *stopped* or killed during a call, whose outcome then does not count.
+"""
 
 from __future__ import annotations
 
@@ -23,36 +30,36 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.pools.session import Session
 
 _KILL_S = 2.0
-"""The event loop waits no longer for killed processes. One that is stuck in the kernel executes nothing more."""
+"""How long the event loop blocks for killed processes. A process that is stuck in the kernel runs no more code."""
 _LEAST_EXIT_S, _MOST_EXIT_S = 1.0, 30.0
-"""Within these bounds, a process has the worker's grace period for its `atexit` functions and threads."""
+"""Within these bounds, a retired process gets the worker's grace period for its `atexit` functions and threads."""
 _CPU_QUOTA = Path("/sys/fs/cgroup/cpu.max")
 _log = logging.getLogger("osprotocol")
 
 
 def count_cores() -> int:
-    """Return the cores that this process may use: ``PYTHON_CPU_COUNT``, else by affinity and container quota."""
-    chosen = os.environ.get("PYTHON_CPU_COUNT", "")
-    if chosen.isdecimal() and int(chosen) > 0:
-        return int(chosen)
-    affinity: Any = getattr(os, "sched_getaffinity", None)
-    cores = len(affinity(0)) if affinity else os.cpu_count() or 1
-    with suppress(OSError, ValueError):  # no control group, or "max"
+    """Return how many cores this process may use: ``PYTHON_CPU_COUNT`` if set, else by affinity and container quota."""
+    configured = os.environ.get("PYTHON_CPU_COUNT", "")
+    if configured.isdecimal() and int(configured) > 0:
+        return int(configured)
+    get_affinity: Any = getattr(os, "sched_getaffinity", None)
+    cores = len(get_affinity(0)) if get_affinity else os.cpu_count() or 1
+    with suppress(OSError, ValueError):  # there is no control group, or its quota is "max"
         quota, period = map(int, _CPU_QUOTA.read_text(encoding="ascii").split())
         cores = min(cores, math.ceil(quota / period))
     return cores
 
 
 class StepProcesses:
-    """Starts processes when steps need them, and keeps them for the next steps.
+    """Starts processes when steps need them, and keeps them for later steps.
 
     Attributes:
-        slots: a step holds one from before it takes a process until that is idle or dead.
-        busy: the processes that execute a call, by the branch that waits for it.
-        target: the worker's database.
+        slots: a step holds a slot from before it takes a process until that process is idle or dead.
+        busy: the processes that are taken, by the branch whose step has taken them.
+        target: the worker's database, which is passed to the processes.
         recycle: the number of calls after which a process is replaced; None for never.
-        grace_s: the worker's grace period.
-        is_sure_of_no_sigterm: returns True if the worker has got no SIGTERM, and would have noticed one at once.
+        grace_s: the worker's grace period for a shutdown.
+        is_sure_of_no_sigterm: returns True if the worker has received no SIGTERM, and would have noticed one at once.
     """
 
     def __init__(self) -> None:
@@ -68,11 +75,11 @@ class StepProcesses:
 
     @property
     def is_starting(self) -> bool:
-        """Whether a step has a process, but its function has not begun."""
+        """Whether some step has taken a process in which its function has not begun yet."""
         return any(not session.has_begun for session in self.busy.values())
 
     def take(self, branch: Branch) -> Session:
-        """Return the process that a branch has taken already, or the most recently used idle one, or a new one."""
+        """Return the process that a branch has already taken, or the most recently used idle process, or a new one."""
         from osprotocol._runtime.core.pools.session import Session  # most workers never need it
 
         if branch not in self.busy:
@@ -80,7 +87,7 @@ class StepProcesses:
         return self.busy[branch]
 
     def release(self, branch: Branch) -> None:
-        """Return a branch's process to the pool after its call, or close it if it is dead or used up."""
+        """Return a branch's process to the pool after its call, or close the process if it must not be reused."""
         session = self.busy.pop(branch)
         if session.is_stopped or session.process.ended.done():
             session.process.close()
@@ -103,36 +110,41 @@ class StepProcesses:
             self._retire(self._idle.pop())
 
     def _on_sigterm(self, session: Session) -> None:
-        """End a process after its SIGTERM, unless a deploy may have sent one to every process."""
+        """Terminate a step process that has received a SIGTERM, if the signal was meant for that process alone.
+
+        A step process survives its first SIGTERM, because a deploy may send one to every process, and the worker's
+        shutdown then decides when steps end. So wait for `STOP_NOTICE_S` to see whether the worker gets the signal too.
+        """
         if not self.is_sure_of_no_sigterm():
             return
         session.note_sigterm()
         if session in self._idle:
             self._idle.remove(session)
             self._retire(session)
-        # On the event loop, whose thread also runs the worker's signal handler, however long it was blocked.
+        # The timer is on the event loop, whose thread also runs the worker's signal handler. So the handler runs first,
+        # however long that thread was blocked.
         asyncio.get_running_loop().call_later(STOP_NOTICE_S, self._terminate_if_alone, session)
 
     def _terminate_if_alone(self, session: Session) -> None:
         if self.is_sure_of_no_sigterm():
             session.process.terminate()
 
-    async def stop_steps_of(self, gates: Iterable[StartBarrier], timeout_s: float | None = None) -> None:
+    async def stop_steps_of(self, barriers: Iterable[StartBarrier], timeout_s: float | None = None) -> None:
         """Let the process steps of runs clean up. The runs begin nothing more, and the caller must make them leave."""
-        ends = []
-        for barrier in gates:
+        exits = []
+        for barrier in barriers:
             for session in self._sessions_of(barrier.scheduler.branches):
                 barrier.hold("shutdown")
                 session.withhold()
-                ends.append(asyncio.wrap_future(session.process.ended))
-        if ends:
-            await asyncio.wait(ends, timeout=timeout_s)
+                exits.append(asyncio.wrap_future(session.process.ended))
+        if exits:
+            await asyncio.wait(exits, timeout=timeout_s)
 
     def _sessions_of(self, tasks: Container[object]) -> list[Session]:
         return [session for branch, session in self.busy.items() if branch.task in tasks]
 
     def kill_steps(self, tasks: Container[object]) -> None:
-        """Kill the processes of the steps that these tasks execute, and block until they are dead."""
+        """Kill the processes of the steps that these asyncio tasks execute, and block until the processes are dead."""
         _kill(self._sessions_of(tasks))
 
     def stop_losers(self) -> None:
@@ -142,18 +154,19 @@ class StepProcesses:
                 session.stop()
 
     async def close(self, left_s: float | None = None) -> None:
-        """End all processes.
+        """End all processes. Busy processes are killed at once.
 
         Args:
-            left_s: what remains of the grace period, for those without a call to exit. None kills them at once.
+            left_s: what remains of the grace period, during which the other processes may exit normally. None kills
+                them at once too.
         """
         self.drain()
         exiting, self._retired = self._retired, []
         try:
             _kill(list(self.busy.values()))
             if exiting and left_s is not None:
-                ends = [asyncio.wrap_future(session.process.ended) for session in exiting]
-                await asyncio.wait(ends, timeout=max(left_s, _LEAST_EXIT_S))
+                exits = [asyncio.wrap_future(session.process.ended) for session in exiting]
+                await asyncio.wait(exits, timeout=max(left_s, _LEAST_EXIT_S))
                 for session in exiting:
                     _kill_overdue(session)
         finally:
@@ -161,7 +174,7 @@ class StepProcesses:
 
 
 def _kill_overdue(session: Session) -> None:
-    """Kill a retired process that has not exited, and say so. From any thread."""
+    """Kill a retired process that has not exited in time, and log a warning. This may be called from any thread."""
     if session.is_stopped or session.process.ended.done():
         return
     session.kill()
@@ -174,6 +187,7 @@ def _kill_overdue(session: Session) -> None:
 
 
 def _kill(sessions: list[Session]) -> None:
+    """Kill processes, and block until they are dead, but no longer than `_KILL_S`."""
     for session in sessions:
         session.kill()
     if sessions:

@@ -1,4 +1,13 @@
-"""The steps that execute now. The journal has only the outcome of a short step, but also the progress of a long one."""
+"""Tracks the steps that are executing in this worker, and implements `current_step()` for them.
+
+`RunningStep` is one try of a step, that is, one call of its function. The function uses it, possibly from another
+thread, to log, report progress, spend budget, save checkpoints and stream parts. The engine uses it to set the *stop
+signal*, `current_step().cancelled`, which asks the function to end early.
+
+`RunningSteps` is the worker's registry of those tries. To save writes, the journal gets only the outcome of a short
+step. A timer also records the steps that take longer, with their progress, so that people can see them and so that a
+later pass knows which calls a crash has interrupted.
+"""
 
 from __future__ import annotations
 
@@ -51,22 +60,26 @@ from osprotocol.protocol.limit import Limit
 from osprotocol.workflow import StepDefinition
 
 _CHECK_INTERVAL_S = 0.5
+"""How often checkpoints are stored and long steps are recorded."""
 _LONG_US = US_PER_S // 2
+"""A step that has been executing for this long is recorded as running."""
 _SHARE = 200
-"""A run's progress events are at least its steps' running time divided by this apart, which bounds their number."""
+"""A run's progress events are at least 1/200 of its oldest step's running time apart, which bounds their number."""
 _STEPS_PER_EVENT = 100
 _LOOP_TIMEOUT_S = 10.0
-"""A step's thread waits no longer for the event loop, which may be about to end."""
+"""How long a step's thread waits for the event loop, which may be about to end."""
 _ending = threading.Lock()
-"""Held while a try ends, and while any thread adds an amount or a checkpoint, which its end has to record."""
+"""Held while a try ends, and while a thread adds spending or a checkpoint, so that the end cannot miss either."""
 
 
 _UNRECORDED = Progress(-1)
+"""The `recorded_progress` of a step that the journal does not have as running. It differs from any real progress."""
 _sending = threading.RLock()
+"""Held while any thread adds parts to a step's buffer, or replaces the buffer."""
 
 
 class Described(Protocol):
-    """The call that a running step executes."""
+    """What a running step needs of its `StepCall`, which is defined in a layer above this module."""
 
     definition: StepDefinition
     key: str | None
@@ -81,7 +94,11 @@ class Described(Protocol):
 
 
 class _StopSignal(threading.Event):
-    """`current_step().cancelled`. It notes when code finds it set, since that code may then return early."""
+    """The event behind `current_step().cancelled`.
+
+    It notes in `was_seen` when code finds it set. That code may then return early, so its result may be incomplete. The
+    engine therefore reads the event with `threading.Event.is_set(signal)`, which bypasses the override.
+    """
 
     was_seen = False
 
@@ -97,7 +114,7 @@ class _StopSignal(threading.Event):
         return is_set
 
     def __repr__(self) -> str:
-        return f"<threading.Event: {'set' if super().is_set() else 'unset'}>"  # a debugger is not the step
+        return f"<threading.Event: {'set' if super().is_set() else 'unset'}>"  # a debugger must not set `was_seen`
 
 
 class _SharedSignal(NamedTuple):
@@ -110,32 +127,38 @@ class _SharedSignal(NamedTuple):
 class _Spent(NamedTuple):
     """Amounts that a step has spent."""
 
-    usd_parts: int  # in parts of a dollar; see `parts_of`
+    usd_parts: int  # in billionths of a dollar; see `parts_of`
     tokens: int
 
 
 _NOTHING_SPENT = _Spent(0, 0)
 _shared_signal: ContextVar[_SharedSignal | None] = ContextVar("osprotocol_signal", default=None)
-"""Set within `RunningStep.sharing_stop_signal`."""
+"""The stop signal of the current call within a step. `RunningStep.sharing_stop_signal` sets it."""
 
 
 class RunningStep(CurrentStep):
-    """One executing try of a step: what `current_step()` returns.
+    """One executing try of a step, and the object that `current_step()` returns.
+
+    `CurrentStep` documents the members that are meant for users. The others are for the engine and the agent adapters.
 
     Attributes:
-        run: the claim on its run.
-        ref: its name and its position in the code.
-        attempt: number of the try, from 1.
-        call: its function and arguments.
-        progress: what its code reported last; None if it did not.
-        recorded_progress: the progress that the journal has.
-        parts: the parts that its code sends; None if it has sent none.
-        awaited: the ids of the runs that its code waits for.
-        slots: the pool of which it holds a slot; None on the event loop.
-        returned_at: when the function returned or raised in its thread or process, for its timeout.
-        active_at: when its code last saved a checkpoint or reported progress; 0 if it has not.
-        timeout_error: set when its timeout has expired.
-        is_stopped: see `stop`.
+        run: the claim on the step's run.
+        ref: the step's name and position.
+        attempt: the number of the try, from 1.
+        call: the function, its positional arguments and its keyword arguments.
+        progress: the progress that the function has reported last; None if it has reported none.
+        recorded_progress: the progress that the journal has; `_UNRECORDED` if the journal does not have the step.
+        parts: the buffer of the parts that the function streams; None until it sends a part.
+        awaited: the ids of the runs that the function is waiting for, as an ordered set.
+        slots: the pool in which the try holds a slot; None on the event loop.
+        returned_at: when the function returned or raised in its thread or process, for the timeout to compare.
+        active_at: when the function last saved a checkpoint or reported progress; 0 if it has done neither.
+        timeout_error: the error to raise, once the timeout or idle timeout has expired.
+        is_stopped: `stop` has been called.
+        _cancelled: the stop signal, which is created on first use.
+        _is_over: the try has ended, although an abandoned thread may still be executing the function.
+        _is_left: the run is about to leave the worker, so no further checkpoint is accepted.
+        _is_reporting: a call of `_report_to_run` is scheduled on the event loop.
     """
 
     _cancelled: _StopSignal | None = None
@@ -144,7 +167,7 @@ class RunningStep(CurrentStep):
     exits_after_saves: int | None = None
     """Set by `testing.verify`. The process of the step exits once it has saved this many checkpoints."""
     on_limited_call: Callable[[str, Limit], None] | None = None
-    """Set by an agent's adapter. It is called before the code calls a limited step as a plain function."""
+    """Set by an agent's adapter, and called before the function calls a step with a limit as a plain function."""
 
     def __init__(
         self,
@@ -206,17 +229,20 @@ class RunningStep(CurrentStep):
 
     @property
     def is_told_to_stop(self) -> bool:
-        """Whether `cancelled` is set, whether or not its code has looked."""
+        """Whether the stop signal is set, whether or not the function has checked it."""
         return self._cancelled is not None and threading.Event.is_set(self._cancelled)
 
     @property
     def has_seen_stop(self) -> bool:
-        """Whether its code has found `cancelled` set."""
+        """Whether the function has found the stop signal set."""
         return self._cancelled is not None and self._cancelled.was_seen
 
     @contextmanager
     def sharing_stop_signal(self) -> Iterator[None]:
-        """Let the code in the block and its threads keep the present `cancelled`, even when the step gets a new one."""
+        """Pin the current stop signal for the code in the block, and for the threads that inherit its context.
+
+        `stop_shared_signal` can then stop that code alone. This is how a single call within a step times out.
+        """
         token = _shared_signal.set(_SharedSignal(self, self.cancelled))
         try:
             yield
@@ -226,26 +252,26 @@ class RunningStep(CurrentStep):
     def stop_shared_signal(self) -> None:
         """Tell that code to stop. The rest of the step goes on with a new signal, unless it has to stop too."""
         signal = self._cancelled
-        if signal is not None and not threading.Event.is_set(signal):  # the override would count as seeing it
+        if signal is not None and not threading.Event.is_set(signal):  # `signal.is_set()` would set `was_seen`
             self._cancelled = _StopSignal()
             signal.set()
 
     def use_keys(self, find_key: Callable[[], str]) -> None:
-        """Take the idempotency key from an adapter, whose keys do not follow its steps."""
+        """Get the idempotency key from `find_key` from now on, for an adapter whose keys belong to tool calls."""
         self._find_key = find_key
 
     def time_out(self, ms: int, *, is_idle: bool = False) -> None:
-        """Note that its timeout or idle timeout has expired, and tell its code."""
+        """Note that the timeout or idle timeout of `ms` milliseconds has expired, and set the stop signal."""
         self.timeout_error = (StepTimedOutError._idle if is_idle else StepTimedOutError)(self.run.id, self.name, ms)
         self.cancelled.set()
 
     def stop(self) -> None:
-        """Tell its code to stop, ahead of the run's timeout or cancel."""
+        """Set the stop signal because the run is about to time out or be cancelled."""
         self.is_stopped = True
         self.cancelled.set()
 
     def give_up(self) -> None:
-        """Tell its code that nothing waits for it any more."""
+        """Set the stop signal because nothing waits for the function any more."""
         self.cancelled.set()
         self._steps.has_given_up = True
 
@@ -254,20 +280,25 @@ class RunningStep(CurrentStep):
 
     @property
     def _watches_direct_calls(self) -> bool:
+        """Whether to warn if the function calls a step, task or workflow as a plain function, which loses its options.
+
+        That is likely a mistake in a function without `@step`, as in ``ctx.step(lambda: charge(order))``.
+        """
         is_wrapper = self._described.definition.marked is None  # a decorated step has chosen its own options
         return is_wrapper and not self._has_warned_of_direct_call
 
     def watch_limited_calls(self, guard: Callable[[str, Limit], None]) -> None:
-        """Set `on_limited_call`."""
+        """Call `guard` with the name and limit of each limited step that the function calls as a plain function."""
         self.on_limited_call = guard
 
     def _note_limited_call(self, name: str, limit: Limit) -> None:
+        """Warn once that the function calls the step `name` as a plain function, so that its limit does not apply."""
         if self.on_limited_call is not None:
             self.on_limited_call(name, limit)
             return
         definition = self._described.definition
         has_same_limit = definition.options.limit is not None and definition.options.limit.name == limit.name
-        is_wrapper = definition.marked is None  # it is warned of all the options that it loses
+        is_wrapper = definition.marked is None  # `_note_direct_call` warns a wrapper of all lost options
         if not (has_same_limit or is_wrapper or self._has_warned_of_direct_call):
             self._has_warned_of_direct_call = True
             self.run.owner.on_loop(self._steps.warn_of_code, self.run, warning_of_lost_limit(self.name, name))
@@ -303,17 +334,18 @@ class RunningStep(CurrentStep):
 
     @property
     def checkpoint_json(self) -> str | None:
-        """The JSON of its checkpoint; None if it has none."""
+        """The JSON of the step's checkpoint; None if it has no checkpoint."""
         checkpoints = self._described.checkpoints
         return None if checkpoints is None else checkpoints.get(self._call_key)
 
     @property
     def checkpoint_conflict(self) -> str | None:
-        """Why its options rule out a checkpoint; None if they do not."""
+        """Why the step's options rule out checkpoints; None if they do not."""
         return conflict_with_checkpoints(self._described.definition.options)
 
     @property
     def _call_key(self) -> str:
+        """The key of the checkpoint within the step: that of the current tool call in an agent, and otherwise empty."""
         return "" if self._find_key is None else self._find_key()
 
     def save_checkpoint(self, value: Any) -> None:
@@ -324,13 +356,20 @@ class RunningStep(CurrentStep):
             raise stopped_try(self.name)
 
     def _may_have_caught_stop(self) -> bool:
-        """Return whether its code was interrupted. A handler around an item would then have skipped that item."""
+        """Return whether the function has been interrupted, and so must not save another checkpoint.
+
+        A loop that catches errors for each item may have caught the interruption and skipped an item. A checkpoint
+        saved after that would make the next try skip the item too.
+        """
         branch = self._described.branch
         has_run_cancel = self.run.state.cancel == "cancelling" and branch.has_pending_cancel
         return has_run_cancel or branch.is_withdrawn or threading.Event.is_set(self.cancelled)
 
     def keep_checkpoint(self, json: str) -> bool:
-        """Save checked JSON, from any thread. Return False if the try is over: the next one has the checkpoint."""
+        """Save JSON that has already been validated as the checkpoint, from any thread.
+
+        Return False, without saving, if the try is over. The checkpoint then belongs to the next try.
+        """
         call_key = self._call_key
         with _ending:
             if self._is_over or self._is_left or self.run.is_over:
@@ -340,16 +379,16 @@ class RunningStep(CurrentStep):
         return True
 
     def exit_after_saves(self, count: int) -> None:
-        """Set `exits_after_saves`."""
+        """Make the step's process exit after `count` checkpoints, to simulate a crash for `testing.verify`."""
         self.exits_after_saves = count
 
     def store_checkpoint(self) -> None:
-        """Write its checkpoint, if that has changed."""
+        """Write the step's checkpoint to the store, if it has changed."""
         if self._described.checkpoints is not None:
             self._described.checkpoints.store()
 
     def leave(self) -> None:
-        """Write its last checkpoint, because its run is about to leave the worker."""
+        """Write the step's last checkpoint and accept no more, because the run is about to leave the worker."""
         with _ending:
             self._is_left = True
         self.store_checkpoint()
@@ -376,15 +415,19 @@ class RunningStep(CurrentStep):
         self.add_spent(parts_of(usd, "spend.usd"), count_of(tokens, "spend.tokens"))
 
     def add_spent(self, usd_parts: int, tokens: int) -> None:
-        """Add checked amounts: parts of a dollar, and tokens."""
+        """Add spending that has already been validated, from any thread. `usd_parts` is in billionths of a dollar."""
         with _ending:
             if not self._is_over:
                 self._spent = _Spent(self._spent.usd_parts + usd_parts, self._spent.tokens + tokens)
                 return
+        # The try has ended, so this comes from a thread that has outlasted it.
         self.run.owner.on_loop(self._record_late, _Spent(usd_parts, tokens))
 
     def end(self, *, has_failed: bool = False) -> None:
-        """End the try, and record what it spent before any record of its outcome. A failure discards its parts."""
+        """End the try, and record its spending, ahead of any record of its outcome.
+
+        With `has_failed`, readers discard the parts that the try has streamed.
+        """
         del self._steps.steps[self]
         if self.parts is not None:
             (self._steps.parts.discard if has_failed else self._steps.parts.end)(self.parts)
@@ -399,7 +442,7 @@ class RunningStep(CurrentStep):
             self.journal.record(c.Entry(SPENT, self.position, self.name, None, None, value), is_seen=False)
 
     def _record_late(self, spent: _Spent) -> None:
-        """Record spending as a note, which counts whichever worker owns the run now."""
+        """Record spending after the try or its claim has ended. A `Note` is accepted whichever worker owns the run."""
         key, note = self.run.key, c.Note(SPENT, encode(amounts(*spent)), self.position, self.name)
         self.run.owner.writer.put_quietly(lambda transaction: transaction.apply(key, note))
 
@@ -407,7 +450,7 @@ class RunningStep(CurrentStep):
         self.send_part(dump_untyped(data, f"the data that step {self.name!r} sends", "shown").encode())
 
     def send_part(self, part: bytes, draft: object = None) -> None:
-        """Send checked JSON. With a `draft`, it can be withdrawn while the step goes on."""
+        """Stream JSON that has already been validated, from any thread. With a `draft`, `withdraw` can take it back."""
         with _sending:
             self.parts = self.parts or StepParts(self.journal, *self.ref, self.attempt)
             is_first = self.parts.add(part, draft)
@@ -421,6 +464,7 @@ class RunningStep(CurrentStep):
                 self.run.owner.on_loop(self._send_again)
 
     def _send_again(self) -> None:
+        """Make readers discard the step's parts, and send again those that have not been withdrawn."""
         if self.parts is not None and not self._is_over:
             with _sending:
                 earlier, self.parts = self.parts, self.parts.again()
@@ -428,22 +472,22 @@ class RunningStep(CurrentStep):
             self._steps.send(self)
 
     def discard_parts_of(self, position: str) -> None:
-        """Tell readers that this step repeats an earlier one of its name."""
+        """Make readers discard the parts of the step with the same name at `position`, which this step repeats."""
         self._steps.parts.discard(StepParts(self.journal, self.name, position, 1))
 
     def describe(self) -> RunningCall:
-        """Return what lets changed code recognize the call if it is interrupted."""
+        """Return the description by which a later pass recognizes this call after a crash, even with changed code."""
         digest = self._described.entry(STEPS_RUNNING).digest
         return RunningCall(self.position, self.name, digest, self._described.key, self.run.workflow._source_version)
 
     @property
     def has_timeout(self) -> bool:
-        """Whether a timeout or an idle timeout ends it if it hangs."""
+        """Whether the step has a timeout or an idle timeout, which would end it if it hangs."""
         return self._described.definition.options.has_timeout
 
     @property
     def facts(self) -> dict[str, Any]:
-        """Its entry in the journal's event of running steps."""
+        """The step's entry in the journal event that lists running steps. Its ``key`` is the step's position."""
         facts = {"key": self.position, "name": self.name, "attempt": self.attempt, "startedAt": to_iso(self.started_at)}
         options = self._described.definition.options
         if options.timeout is not None:
@@ -463,11 +507,13 @@ class _Report(NamedTuple):
 
 
 class RunningSteps:
-    """The steps that execute in this process.
+    """The registry of the steps that are executing in this worker.
 
     Attributes:
-        steps: oldest first.
-        has_given_up: whether a step was ever abandoned while it executed.
+        steps: the running steps, as an ordered set with the oldest first.
+        has_given_up: the worker has stopped waiting for some step while that step was executing.
+        parts: stores the parts that the steps stream.
+        _recorded_at: when the running steps of each run were last recorded.
     """
 
     def __init__(self, writer: Writer, clock: Clock) -> None:
@@ -482,12 +528,15 @@ class RunningSteps:
         self.parts = LiveParts(writer)
 
     def warn_of_code(self, run: Claim, warning: str) -> None:
-        """Warn in a run's log, and once in the worker's, since nobody reads the log of a run that completes."""
+        """Warn of a mistake in the user's code, in the run's log and once in the worker's log.
+
+        Nobody reads the log of a run that completes, so the run's log alone would not do.
+        """
         run.warn_once(warning)
         if warning not in self._warnings:
             self._warnings.add(warning)
-            about = {"run_id": run.id, "workflow": run.workflow.name, "is_alert": True}
-            logging.getLogger("osprotocol").warning("run %s: %s", run.id, warning, extra=about)
+            extra = {"run_id": run.id, "workflow": run.workflow.name, "is_alert": True}
+            logging.getLogger("osprotocol").warning("run %s: %s", run.id, warning, extra=extra)
 
     def begin(self, step: RunningStep) -> None:
         """Register a step that starts executing."""
@@ -502,9 +551,9 @@ class RunningSteps:
         if step in self.steps and step.parts is not None:
             self.parts.wait(step.parts)
 
-    def of(self, run: int) -> list[RunningStep]:
-        """Return the running steps of a run."""
-        return [step for step in self.steps if step.run.key == run and not step.run.is_over]
+    def of(self, run_key: int) -> list[RunningStep]:
+        """Return the running steps of the run with the key `run_key`, unless its claim is over."""
+        return [step for step in self.steps if step.run.key == run_key and not step.run.is_over]
 
     def leave(self, run: Claim) -> None:
         """Write the last checkpoints of a run that is about to leave the worker."""
@@ -512,17 +561,20 @@ class RunningSteps:
             step.leave()
 
     def record_now(self, steps: Iterable[RunningStep]) -> None:
-        """Record the steps of workflows that may be cut off, unless the journal has them."""
-        by_run: dict[Claim, list[RunningStep]] = {}
+        """Record steps as running without waiting for the timer, because they may be about to be interrupted.
+
+        Steps that the journal already has are skipped, and so are those of tasks, which have only one step.
+        """
+        steps_by_run: dict[Claim, list[RunningStep]] = {}
         for step in steps:
             if step.recorded_progress is _UNRECORDED and not (step.run.is_over or step.run.workflow._is_task):
-                by_run.setdefault(step.run, []).append(step)
-        for own in by_run.values():
-            for first in range(0, len(own), _STEPS_PER_EVENT):
-                own[0].journal.write_buffer.send(_report(own[first : first + _STEPS_PER_EVENT]))
+                steps_by_run.setdefault(step.run, []).append(step)
+        for run_steps in steps_by_run.values():
+            for first in range(0, len(run_steps), _STEPS_PER_EVENT):
+                run_steps[0].journal.write_buffer.send(_report(run_steps[first : first + _STEPS_PER_EVENT]))
 
     def _on_timer(self) -> None:
-        """Store how far the steps have got, in one commit for all runs."""
+        """Store the checkpoints and the progress of all running steps, and set the timer again while there are any."""
         self._timer = asyncio.get_running_loop().call_later(_CHECK_INTERVAL_S, self._on_timer) if self.steps else None
         self.store_checkpoints()
         self._record_long_steps()
@@ -533,31 +585,33 @@ class RunningSteps:
             step.store_checkpoint()
 
     def _record_long_steps(self) -> None:
-        """Record the long-running steps and their progress."""
+        """Record the long-running steps that are new or whose progress has changed, in one commit for all runs."""
         now = self._clock.now()
-        changed: dict[Claim, list[RunningStep]] = {}
-        since: dict[Claim, int] = {}
+        changed_by_run: dict[Claim, list[RunningStep]] = {}
+        oldest_start_by_run: dict[Claim, int] = {}
         for step in self.steps:
+            # The steps are ordered by age, so all further steps are short too.
             if now - step.started_at < _LONG_US:
                 break
-            since.setdefault(step.run, step.started_at)
+            oldest_start_by_run.setdefault(step.run, step.started_at)
             if step.recorded_progress != step.progress and not step.run.is_over:
-                changed.setdefault(step.run, []).append(step)
-        commands: list[_Report] = []
-        for run, steps in changed.items():
-            pause_us = (now - since[run]) // _SHARE
-            is_known = all(step.recorded_progress is not _UNRECORDED for step in steps)
-            if is_known and now - self._recorded_at.get(run, 0) < pause_us:
+                changed_by_run.setdefault(step.run, []).append(step)
+        reports: list[_Report] = []
+        for run, steps in changed_by_run.items():
+            pause_us = (now - oldest_start_by_run[run]) // _SHARE
+            # Only changes of progress are throttled. A step that the journal does not have is recorded at once.
+            are_all_recorded = all(step.recorded_progress is not _UNRECORDED for step in steps)
+            if are_all_recorded and now - self._recorded_at.get(run, 0) < pause_us:
                 continue
             self._recorded_at[run] = now
             with self._errors.guard(f"cannot record the running steps of run {run.id}"):
-                commands.append(_Report(run.key, _report(steps[:_STEPS_PER_EVENT])))
-        if commands:
-            self._writer.put(FunctionOperation(lambda transaction: _record(transaction, commands)))
+                reports.append(_Report(run.key, _report(steps[:_STEPS_PER_EVENT])))
+        if reports:
+            self._writer.put(FunctionOperation(lambda transaction: _record(transaction, reports)))
 
 
 def _report(steps: list[RunningStep]) -> c.Record:
-    """Return the command that records running steps of one run."""
+    """Return the command that records some running steps of one run, and mark their progress as recorded."""
     digest = digest_for(step.describe() for step in steps if step.recorded_progress is _UNRECORDED)
     for step in steps:
         step.recorded_progress = step.progress
@@ -565,6 +619,6 @@ def _report(steps: list[RunningStep]) -> c.Record:
     return c.Record(steps[0].run.epoch, (entry,), steps[0].journal.write_buffer.retrying)
 
 
-def _record(transaction: Transaction, commands: list[_Report]) -> None:
-    for key, command in commands:
-        transaction.try_apply(key, command)  # a run that this worker has lost must not fail the others
+def _record(transaction: Transaction, reports: list[_Report]) -> None:
+    for run_key, command in reports:
+        transaction.try_apply(run_key, command)  # a run that this worker has lost must not fail the others

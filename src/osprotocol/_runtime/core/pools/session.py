@@ -1,4 +1,12 @@
-"""`Session`: the worker's side of the calls in one step process."""
+"""`Session`: the worker's handle on one process that executes steps with ``process=True``.
+
+The worker sends the process one `Request` at a time. The process replies with *events*, which are tuples of a kind, the
+number of the call, and details. ``began`` marks the start of the function, and ``returned`` or ``raised`` its end. The
+other events forward log records and what the function does with `current_step()`. `_runtime/processes/messages.py`
+defines these messages.
+
+Events arrive on a reader thread of the process's `StepProcess`. The methods in the last section run on that thread.
+"""
 
 from __future__ import annotations
 
@@ -24,33 +32,40 @@ from osprotocol._tracing.provider import current_tracer
 from osprotocol.errors import NoClientError, OSProtocolError
 
 _CLEANUP_S = 2.0
-"""A step that is stopped has this long between its exception and the kill."""
+"""How long a stopped step may clean up, between the exception that interrupts it and the kill of its process."""
 _RECENT_CALLS = 8
-"""Threads that a step has left behind can report for it during so many later calls of its process."""
+"""For how many of a process's latest calls events are accepted. A step may leave threads that report later."""
 
 
 class _Receiver(NamedTuple):
-    """Where the events of a call go."""
+    """Where the events of one call go.
+
+    Attributes:
+        step: receives what the function reports through `current_step()`.
+        variables: the step's context variables, in which its log records are handled.
+    """
 
     step: RunningStep
     variables: contextvars.Context
 
 
 class Session:
-    """A step process, and the calls that it gets one after the other.
+    """One step process, which is started at once, and executes calls one after the other.
 
     Args:
         target: the worker's database.
-        on_sigterm: called on the event loop when the process has got its first SIGTERM, which does not end it.
+        on_sigterm: called on the event loop when the process has received its first SIGTERM, which does not end it.
 
     Attributes:
-        has_begun: the function of the current call was called.
-        is_used: a function was called in this process, so its imports have worked.
+        has_begun: the function of the current call has been called.
+        is_used: the process has called or loaded a function, so it has started successfully.
         is_stopped: the process is about to end, and the outcome of its call does not count.
-        is_withheld: the call ends only when it is cancelled, because its run is about to leave the worker.
-        has_sigterm: it gets no further call, because of a SIGTERM that may be meant for it alone.
-        calls: how many it was given.
-        loaded_steps: the names of those for which `load` has succeeded.
+        is_withheld: `call` does not return until it is cancelled, because its run is about to leave the worker.
+        has_sigterm: the process gets no further call, because of a SIGTERM that may be meant for it alone.
+        calls: how many calls the process has been given.
+        loaded_steps: the names of the steps for which `load` has succeeded.
+        _is_executing: the function is running now. The reader thread sets this, ahead of the event loop.
+        _outcome: the future for the last event of the current request.
     """
 
     def __init__(self, target: Target | None, on_sigterm: Callable[[Session], None]) -> None:
@@ -69,7 +84,17 @@ class Session:
     async def call(
         self, step: RunningStep, payload: bytes, modules: dict[str, Module], on_begin: Callable[[], None] | None
     ) -> Event | None:
-        """Execute a call. Returns its last event, or None if the process has died. If cancelled, it stops it."""
+        """Execute a call in the process. If this coroutine is cancelled, it stops the process and waits for its end.
+
+        Args:
+            step: the try, which receives what the function reports.
+            payload: the pickled function and arguments, from `dump_call`.
+            modules: where the process finds the modules that the payload names.
+            on_begin: called on the event loop when the function begins.
+
+        Returns:
+            The call's ``returned`` or ``raised`` event; None if the process has died.
+        """
         number = self.calls = self.calls + 1
         self._receivers[number] = _Receiver(step, contextvars.copy_context())
         self._receivers.pop(number - _RECENT_CALLS, None)
@@ -97,8 +122,12 @@ class Session:
         return await self._exchange(request, step)
 
     async def load(self, name: str, payload: bytes, modules: dict[str, Module]) -> None:
-        """Import what a call needs, without executing it. The call itself reports whatever fails here."""
+        """Make the process import what a call needs, without executing the call.
+
+        Failures are ignored, because the call itself will report them. `loaded_steps` has `name` after a success.
+        """
         self.has_begun = False
+        # The last argument is `only_loads`. The fields that describe a try are empty.
         request = Request(0, name, 0, "", payload, modules, _environment(), (), None, "", "{}", self._target, True)
         with suppress(OSError):  # the process has died
             event = await self._exchange(request, None)
@@ -107,6 +136,7 @@ class Session:
                 self.is_used = True
 
     async def _exchange(self, request: Request, step: RunningStep | None) -> Event | None:
+        """Send a request, and return its last event; None if the process has died."""
         self._outcome = self._loop.create_future()
         try:
             if self.process.ended.done():
@@ -116,15 +146,16 @@ class Session:
         except (asyncio.CancelledError, OSError):
             self._on_begin = None
             self.stop(None if step is None else step.timeout_error)
+            # The step must not continue beside whatever follows it, so wait for the process, even if cancelled again.
             while not self.process.ended.done():
-                with suppress(asyncio.CancelledError):  # the caller looks at the reason itself
+                with suppress(asyncio.CancelledError):  # the caller finds out for itself why it was cancelled
                     await asyncio.wrap_future(self.process.ended)
             raise
         finally:
             self._outcome = self._on_begin = None
 
     def kill(self) -> None:
-        """Kill the process and its group, without waiting."""
+        """Kill the process and its process group, without waiting."""
         self.is_stopped = True
         self.process.kill()
 
@@ -133,12 +164,16 @@ class Session:
         self.has_sigterm = True
 
     def withhold(self) -> None:
-        """Stop the call, whose run is about to leave the worker."""
+        """Stop the call without giving it an outcome, because its run is about to leave the worker."""
         self.is_withheld = True
         self.stop()
 
     def stop(self, error: BaseException | None = None) -> None:
-        """Raise an error or a cancel in the function. Kill the group when that has ended, or after the cleanup time."""
+        """Interrupt the function with `error`, or by default with a `CancelledError`, and end the process.
+
+        The process group is killed when the function has ended, or after `_CLEANUP_S`. If no function is running, it is
+        killed at once.
+        """
         was_stopped, self.is_stopped = self.is_stopped, True
         if not self._is_executing:
             self.process.kill()
@@ -152,8 +187,10 @@ class Session:
             self._on_begin()
 
     def _finish(self, event: Event | None) -> None:
-        counts = not self.is_withheld and (event is None or not self.is_stopped)
-        if counts and self._outcome is not None and not self._outcome.done():
+        """End the current request with its last event, or with None because the process has died."""
+        # The result of a stopped function is ignored, so that its caller waits for the death of the process.
+        is_delivered = not self.is_withheld and (event is None or not self.is_stopped)
+        if is_delivered and self._outcome is not None and not self._outcome.done():
             self._outcome.set_result(event)
 
     # ------------------------------------------------------ on the process's thread
@@ -163,8 +200,9 @@ class Session:
             self._loop.call_soon_threadsafe(function, *args)
 
     def _on_event(self, event: Event) -> object:
-        kind, number, *details = event
-        receiver = self._receivers.get(number)
+        """Handle an event from the process. Return the reply for ``callback_url``, and None for all other kinds."""
+        kind, call_number, *details = event
+        receiver = self._receivers.get(call_number)
         if kind == "began":
             self._is_executing = True
             self._on_loop(self._begin)
@@ -191,6 +229,7 @@ class Session:
 
 
 def _report(step: RunningStep, kind: str, details: list[Any]) -> None:
+    """Repeat on the worker's `RunningStep` a call that the function has made on `current_step()` in its process."""
     match kind:
         case "log":
             message, fields = details
@@ -208,6 +247,7 @@ def _report(step: RunningStep, kind: str, details: list[Any]) -> None:
 
 
 def _callback_url(receiver: _Receiver | None, name: str) -> tuple[str | None, object]:
+    """Return the reply to a process's `callback_url` call: the URL and None, or None and the packed error."""
     try:
         if receiver is None:
             advice = "call it before the step returns"
@@ -218,15 +258,28 @@ def _callback_url(receiver: _Receiver | None, name: str) -> tuple[str | None, ob
 
 
 def _environment() -> Environment:
+    """Return the worker's current settings that a step process adopts before each call."""
     root = logging.getLogger()
     loggers = list(root.manager.loggerDict.items())
-    levels = {name: one.level for name, one in loggers if isinstance(one, logging.Logger) and one.level}
+    level_by_logger = {
+        name: logger.level for name, logger in loggers if isinstance(logger, logging.Logger) and logger.level
+    }
     try:
         directory = os.getcwd()
     except FileNotFoundError:
         directory = None
     path, argv = list(map(str, sys.path)), list(map(str, sys.argv))
-    levels[""] = root.level
-    disabled, logs_warnings = root.manager.disable, getattr(warnings.showwarning, "__module__", "") == "logging"
-    own = own_logging.lowest_level, set(application_packages)
-    return Environment(directory, dict(os.environ), path, argv, levels, disabled, own, logs_warnings, describe_django())
+    level_by_logger[""] = root.level
+    disabled_level, logs_warnings = root.manager.disable, getattr(warnings.showwarning, "__module__", "") == "logging"
+    run_logging = own_logging.lowest_level, set(application_packages)
+    return Environment(
+        directory,
+        dict(os.environ),
+        path,
+        argv,
+        level_by_logger,
+        disabled_level,
+        run_logging,
+        logs_warnings,
+        describe_django(),
+    )

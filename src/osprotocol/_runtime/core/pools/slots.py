@@ -1,4 +1,9 @@
-"""`Slots`: a limit on the steps that execute at once. A step that waits for a slot has not started."""
+"""`Slots`: a fair semaphore that limits how many steps use a thread pool or process pool at once.
+
+It differs from `asyncio.Semaphore` in two ways. A step waits through its run's `Scheduler`, which has to know when all
+branches of the run are waiting. And runs take turns, so that a large map does not hold up the steps of other runs. A
+step that waits for a slot has not started.
+"""
 
 from __future__ import annotations
 
@@ -11,11 +16,17 @@ from osprotocol._runtime.core.scheduler import Scheduler
 
 
 class Slots:
-    """A semaphore for steps. Runs take turns, so a large map does not hold up the steps of other runs.
+    """A semaphore for steps, which serves the waiting runs in round-robin order.
 
     Attributes:
+        size: the number of slots.
+        free: the number of slots that are not taken.
         on_wait: called when a step begins to wait.
-        on_step_end: called with the run and the start of a step that has released its slot.
+        on_step_end: called with the step's run and start time after a step has released its slot.
+        _surplus: how many taken slots disappear when they are released, after `resize` has shrunk the pool.
+        _waiting: the waiting steps of each run, with the run whose turn is next first. Cancelled waits stay until their
+            turn.
+        _granted: the waits that have been given a slot, but whose steps have not resumed yet.
     """
 
     def __init__(self, size: int) -> None:
@@ -27,27 +38,33 @@ class Slots:
         self._granted: set[Wait] = set()
 
     def watch(self, on_wait: Callable[[], None], on_step_end: Callable[[Claim, int], None] | None) -> None:
-        """Set both callbacks."""
+        """Set the callbacks `on_wait` and `on_step_end`."""
         self.on_wait, self.on_step_end = on_wait, on_step_end
 
     def waits_by_run(self) -> dict[Claim, list[Wait]]:
-        """Return the steps that wait, in the order of their turns. From any thread."""
-        found = {run: [one for one in list(waits) if not one.done()] for run, waits in self._waiting.copy().items()}
-        return {run.claim: waits for run, waits in found.items() if waits}
+        """Return the waits of each run, in the order of the runs' turns. This may be called from any thread."""
+        pending_by_scheduler = {
+            scheduler: [wait for wait in list(waits) if not wait.done()]
+            for scheduler, waits in self._waiting.copy().items()
+        }
+        return {scheduler.claim: waits for scheduler, waits in pending_by_scheduler.items() if waits}
 
     def has_waiting(self, scheduler: Scheduler) -> bool:
-        """Return whether a step of this run waits."""
-        return not all(one.done() for one in reversed(self._waiting.get(scheduler, ())))
+        """Return whether a step of the scheduler's run is waiting."""
+        return not all(wait.done() for wait in reversed(self._waiting.get(scheduler, ())))
 
     def take(self) -> bool:
-        """Take a slot if one is free."""
+        """Take a slot without waiting, and return whether one was free."""
         if not self.free:
             return False
         self.free -= 1
         return True
 
     async def wait(self, scheduler: Scheduler, branch: Branch, *, is_busy: bool = True) -> None:
-        """Wait for a slot and take it. Unless the wait `is_busy`, the run may be parked meanwhile."""
+        """Wait for a slot and take it. Call this only after `take` has failed.
+
+        With `is_busy`, the run is not parked during the wait.
+        """
         self._waiting.setdefault(scheduler, deque()).append(wait := Wait())
         self.on_wait()
         try:
@@ -55,12 +72,13 @@ class Slots:
             self._granted.remove(wait)
         finally:
             wait.cancel()
+            # The step was interrupted after it had been given a slot, so pass that slot on.
             if wait in self._granted:
                 self._granted.remove(wait)
                 self.release()
 
     def resize(self, size: int) -> None:
-        """Change the number of slots. Those that are taken go once they are released."""
+        """Change the number of slots. If too few are free, taken slots disappear as they are released."""
         for _ in range(self.size, size):
             self.release()
         self._surplus += sum(not self.take() for _ in range(size, self.size))
@@ -75,6 +93,7 @@ class Slots:
             scheduler = next(iter(self._waiting))
             waits = self._waiting.pop(scheduler)
             wait = waits.popleft()
+            # Inserting the run again moves it to the end of the round.
             if waits:
                 self._waiting[scheduler] = waits
             if not wait.done():

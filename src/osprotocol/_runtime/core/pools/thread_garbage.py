@@ -1,7 +1,9 @@
-"""`ThreadGarbage`: collects what retired step threads leave behind.
+"""Runs the garbage collector after a step's thread has been retired, to free what the thread has left behind.
 
-A thread's local state is dropped when it ends, but an object in a reference cycle, such as a SQLAlchemy session, keeps
-its connection and its row locks until the next collection. That never comes in a worker whose steps wait for those.
+A thread is *retired*, that is ended instead of reused, after its step has raised or was told to stop. Its thread-local
+state is dropped then. But an object in a reference cycle, such as a SQLAlchemy session, keeps its connection and its
+row locks until the next collection. If all steps of the worker wait for those locks, nothing allocates memory, and that
+collection would never come.
 """
 
 from __future__ import annotations
@@ -14,9 +16,9 @@ from typing import Final
 from osprotocol._foundation.clock import monotonic_s
 
 _LEAST_PAUSE_S = 0.5
-"""One collection covers all failures within this time."""
+"""The shortest pause before a collection, so that one collection covers a burst of failures."""
 _MOST_SHARE: Final = 0.05
-"""Collections take no more than this share of the time, however large the program is."""
+"""The largest share of the time that collections may take, however large the program is."""
 
 
 class ThreadGarbage:
@@ -29,7 +31,7 @@ class ThreadGarbage:
         self._is_closed = threading.Event()
 
     def collect_after(self, thread: threading.Thread) -> None:
-        """Schedule a collection. The thread that is about to end calls this."""
+        """Schedule a collection for after `thread` has ended. That thread calls this itself, just before it ends."""
         if self._is_closed.is_set() or not gc.isenabled():
             return
         # If the system allows no more threads, the next call tries again.
@@ -44,14 +46,15 @@ class ThreadGarbage:
         self._is_closed.set()
 
     def _collect(self) -> None:
+        """Collect in a background thread, for as long as further threads are retired between collections."""
         pause_s = _LEAST_PAUSE_S
         while not self._is_closed.wait(pause_s):
             with self._lock:
-                ending, self._ending = self._ending, []
-                self._has_collector = bool(ending)
-            if not ending:
+                retired_threads, self._ending = self._ending, []
+                self._has_collector = bool(retired_threads)
+            if not retired_threads:
                 return
-            for thread in ending:
+            for thread in retired_threads:
                 thread.join()
             began_s = monotonic_s()
             gc.collect()

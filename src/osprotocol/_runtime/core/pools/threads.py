@@ -1,4 +1,13 @@
-"""`StepThreads`: the threads of sync steps, including those that hang after their step was abandoned."""
+"""`StepThreads`: the thread pool in which a worker executes synchronous steps.
+
+Python cannot stop a thread. When a step times out or is cancelled, its thread is *abandoned*: it keeps running, but no
+longer counts against the pool's size. A `ThreadPoolExecutor` would lose a thread to each call that hangs, and keep the
+process from exiting. This pool starts another thread instead, and stops the worker from taking runs if too many hang.
+
+The pool is also tuned for short steps, where switching between threads costs more than the calls. One thread executes a
+burst of quick calls, and the event loop gets their results together. Meanwhile a second thread, the *watcher*, only
+checks that the queue keeps moving. If the queue stalls, the watcher gives each waiting call a thread of its own.
+"""
 
 from __future__ import annotations
 
@@ -22,36 +31,39 @@ from osprotocol._runtime.django_connections import step_threads
 P = ParamSpec("P")
 T = TypeVar("T")
 _Job: TypeAlias = tuple[asyncio.Future[Any], Callable[[], Any]]
-"""A future, and the function whose outcome it gets. Like `_Outcome` a plain tuple, as every sync step makes one."""
+"""A future, and the function whose outcome it gets. Like `_Outcome`, it is a plain tuple for speed."""
 _Outcome: TypeAlias = tuple[asyncio.Future[Any], Any, BaseException | None]
 """A job's future, what the function returned, and what it raised."""
 
+# The watcher checks the queue every `_PATIENCE_S`, and finds it stalled if calls took over `_QUICK_S` on average.
 _QUICK_S, _PATIENCE_S = 0.000_2, 0.001
 _REPORT_AFTER_S = 1.0
-"""A step that checks `current_step().cancelled` has usually ended by then."""
+"""How long an abandoned thread may run before a warning. A step that obeys its stop signal has ended by then."""
 _log = logging.getLogger("osprotocol")
 
 
 class StepThreads(Executor):
-    """Starts each call without waiting for another, in an idle thread or a new one.
+    """An executor that starts each call in an idle thread or a new one, without waiting for other calls to end.
 
-    Python does not wait for these threads at exit. In a `ThreadPoolExecutor`, a hung call would keep one of its
-    threads, and the process, for ever.
-
-    While calls are quick, one thread does a burst of them, and the loop gets their results together: threads that take
-    turns with the GIL on several cores would cost more than the calls. A second thread watches, and gives each waiting
-    call a thread as soon as the queue stalls.
+    The executor itself has no bound: callers take one of `slots` first. Python does not wait for its threads at exit.
 
     Args:
-        concurrency: of the worker. As many steps execute at once and idle threads are kept, or fewer with Django.
-        on_recovered: called when `is_exhausted` is no longer true.
-        size: how many steps execute at once, whatever `concurrency` and Django say.
+        concurrency: the worker's concurrency. That many steps execute at once, and that many idle threads are kept, or
+            fewer with Django.
+        on_recovered: called when `is_exhausted` becomes False again.
+        size: how many steps execute at once, overriding `concurrency` and Django.
 
     Attributes:
-        slots: a step holds one until it ends or is abandoned.
-        abandoned: the names of the steps that were abandoned and still execute.
-        busy_since: when the step began that a thread executes, by the thread's native id.
-        is_exhausted: there are more of them than `ABANDONED_THREADS`.
+        slots: a step holds a slot until it ends or is abandoned.
+        abandoned: the names of the abandoned steps that are still executing, by their futures.
+        busy_since: when each thread's current step began, by the thread's native id. `Try` maintains it.
+        is_exhausted: there are more abandoned threads than `ABANDONED_THREADS`.
+        _reported: the names of the abandoned steps that a warning has been logged for.
+        _outcomes: the outcomes that the event loop has yet to pass to their futures.
+        _idle: the wakeup queue of each idle thread. The value put into it says whether to wake as the watcher.
+        _waking: how many threads have been woken or started, and have not looked for a job yet. The watcher counts.
+        _is_settling: a call of `_settle` is scheduled on the event loop.
+        _retiring: the identifiers of the threads that end after their current call.
     """
 
     def __init__(self, concurrency: int, on_recovered: Callable[[], None], size: int | None = None) -> None:
@@ -76,11 +88,11 @@ class StepThreads(Executor):
 
     @property
     def native_ids(self) -> list[int | None]:
-        """Those of the idle and the busy threads."""
+        """The native ids of all threads, idle or busy."""
         return [thread.native_id for thread in list(self._threads)]
 
     def hurry_next(self) -> None:
-        """Give the next call a thread at once, because its timeout is running."""
+        """Give the next submitted call a thread at once, because its timeout is already running."""
         self._is_next_urgent = True
 
     def retire_current(self) -> None:
@@ -88,27 +100,32 @@ class StepThreads(Executor):
         self._retiring.add(threading.get_ident())
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Any:
-        """Call a function in a thread. Returns a future of the loop, which `run_in_executor` passes on."""
+        """Call a function in a thread. Return an asyncio future, which `run_in_executor` passes on unchanged."""
         future = self._loop.create_future()
         self._jobs.append((future, partial(fn, *args, **kwargs)))
         is_urgent, self._is_next_urgent = self._is_next_urgent, False
         self._wake(for_each=is_urgent)
         return future
 
-    def _wake(self, *, for_each: bool = False, is_patient: bool = False) -> None:
-        """Make sure that a thread is on its way to the waiting jobs, or one for each of them."""
+    def _wake(self, *, for_each: bool = False, as_watcher: bool = False) -> None:
+        """Make sure that a thread is on its way to the waiting jobs, by waking an idle thread or starting a new one.
+
+        With `for_each`, make sure of one thread for each waiting job. With `as_watcher`, the thread watches the queue
+        instead of taking a job at once.
+        """
         while True:
             with self._lock:
                 if self._waking >= (len(self._jobs) if for_each else bool(self._jobs)):
                     return
                 self._waking += 1
                 if self._idle:
-                    self._idle.pop().put(is_patient)
+                    self._idle.pop().put(as_watcher)
                     continue
-            self._start_thread(is_patient)
+            self._start_thread(as_watcher)
 
-    def _start_thread(self, is_patient: bool) -> None:
-        thread = threading.Thread(target=self._work, args=(is_patient,), name="osprotocol-step", daemon=True)
+    def _start_thread(self, as_watcher: bool) -> None:
+        """Start a thread. If the system allows no more threads, fail the newest job with that error."""
+        thread = threading.Thread(target=self._work, args=(as_watcher,), name="osprotocol-step", daemon=True)
         self._threads.add(thread)  # first, because it may have ended by the time `start` returns
         try:
             thread.start()
@@ -121,42 +138,50 @@ class StepThreads(Executor):
                     self._outcomes.append((future, None, error))
             self._wake_loop()
 
-    def _work(self, is_patient: bool) -> None:
-        # New threads inherit this flag, and Python must wait for those that a step starts, as it does elsewhere.
+    def _work(self, as_watcher: bool) -> None:
+        """The main loop of a thread: watch the queue if asked to, run jobs, and sleep until the next wakeup."""
+        # The thread was started as a daemon, so that Python does not wait for it at exit. But threads that a step
+        # starts inherit the flag, and Python must wait for those as it does elsewhere. So clear the flag now.
         thread = threading.current_thread()
         thread._daemonic = False  # type: ignore[attr-defined]
         wakeup: SimpleQueue[bool] = SimpleQueue()
         while True:
-            while is_patient and (waiting := len(self._jobs)):
+            while as_watcher and (jobs_before := len(self._jobs)):
                 with suppress(Empty):
+                    # This is only a sleep: nothing wakes a thread that is not idle.
                     wakeup.get(timeout=_PATIENCE_S)
-                if self._jobs and waiting - len(self._jobs) < _PATIENCE_S / _QUICK_S:
-                    is_patient = False
+                # The queue has stalled if it has shrunk by fewer jobs than quick calls would have finished.
+                if self._jobs and jobs_before - len(self._jobs) < _PATIENCE_S / _QUICK_S:
+                    as_watcher = False
                     self._wake_loop()
                     self._wake(for_each=True)
             if not self._do_all(wakeup):
                 break
-            is_patient = wakeup.get()
+            as_watcher = wakeup.get()
         self._threads.discard(thread)
 
     def _do_all(self, wakeup: SimpleQueue[bool]) -> bool:
         """Run jobs until there are none, or until one retires the thread. Return whether the thread is kept."""
+        # This thread counts in `_waking` until it has looked for its first job.
         woken = 1
         while True:
             with self._lock:
                 self._waking, woken = self._waking - woken, 0
                 job = self._jobs.popleft() if self._jobs else None
                 stays = job is None and len(self._idle) < self._size
-                if stays:  # idle first, so that the next step of the run gets this thread
+                # Become idle before the loop gets the outcomes, so that the run's next step reuses this thread.
+                if stays:
                     self._idle.append(wakeup)
-            self._wake(is_patient=True)
-            if job is None or not self._jobs:  # or the watcher does, or the thread that takes the last job
+            # If more jobs are waiting, make sure that they have a watcher, in case this job is slow.
+            self._wake(as_watcher=True)
+            # While jobs are waiting, outcomes pile up. The watcher or the thread that takes the last job delivers them.
+            if job is None or not self._jobs:
                 self._wake_loop()
             if job is None:
                 return stays
             self._call(*job)
             if self._retiring and threading.get_ident() in self._retiring:
-                del job  # the error's traceback leads to this frame
+                del job  # the error's traceback refers to this frame, so this would be a reference cycle
                 self._retiring.remove(threading.get_ident())
                 self._wake_loop()
                 self._garbage.collect_after(threading.current_thread())
@@ -167,15 +192,17 @@ class StepThreads(Executor):
             self._outcomes.append((future, function(), None))
         except BaseException as error:  # noqa: BLE001 - the future passes it to the caller
             self._outcomes.append((future, None, error))
-            del future, function  # as in `_do_all`
+            del future, function  # avoid a reference cycle through the error's traceback
 
     def _wake_loop(self) -> None:
+        """Schedule `_settle` on the event loop if there are outcomes, unless it is already scheduled."""
         if self._outcomes and not self._is_settling:
             self._is_settling = True
             with suppress(RuntimeError):  # the loop is closed
                 self._loop.call_soon_threadsafe(self._settle, context=Context())
 
     def _settle(self) -> None:
+        """On the event loop, pass all collected outcomes to their futures."""
         self._is_settling = False
         while self._outcomes:
             future, value, error = self._outcomes.popleft()
@@ -199,7 +226,7 @@ class StepThreads(Executor):
             thread.join()
 
     def abandon(self, call: asyncio.Future[Any], run_id: str, step: str) -> None:
-        """Count a call that is no longer awaited until it ends, and log a warning if that takes long."""
+        """Count a call that is no longer awaited as abandoned until it ends, and log a warning if that takes long."""
         self.abandoned[call] = step
         call.add_done_callback(self._ended)
         call.get_loop().call_later(_REPORT_AFTER_S, self._report, call, run_id, step)
@@ -223,6 +250,7 @@ class StepThreads(Executor):
             )
 
     def _count(self) -> None:
+        """Update `is_exhausted` from the number of abandoned threads, and log if it changes."""
         is_exhausted = len(self.abandoned) > limits.ABANDONED_THREADS
         if is_exhausted == self.is_exhausted:
             return
