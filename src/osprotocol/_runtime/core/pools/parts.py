@@ -139,7 +139,7 @@ class StepParts:
         self.history = SentParts()
 
     def add(self, part: bytes, draft: object = None) -> bool:
-        """Buffer a part, unless the try has ended. Return whether the buffer was empty before."""
+        """Buffer a part, unless the try has ended. Return True for the first part, which needs a new write."""
         with self._lock:
             if self._is_over:
                 return False
@@ -486,7 +486,10 @@ class LiveParts:
         self._next_batch().deletions.append(oldest.deletion)
 
     def close(self) -> None:
-        """Leave the remaining parts to their readers. Another worker deletes them."""
+        """Store the pending end markers, and stop deleting rows.
+
+        The remaining rows stay for their readers, and another worker deletes them.
+        """
         self.store_endings()
         if self._deletion_timer is not None:
             self._deletion_timer.cancel()

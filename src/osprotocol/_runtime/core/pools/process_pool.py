@@ -130,7 +130,15 @@ class StepProcesses:
             session.process.terminate()
 
     async def stop_steps_of(self, barriers: Iterable[StartBarrier], timeout_s: float | None = None) -> None:
-        """Let the process steps of runs clean up. The runs begin nothing more, and the caller must make them leave."""
+        """Interrupt the process steps of some runs, and wait until their processes have cleaned up and ended.
+
+        The runs begin nothing more, and their steps get no outcome. So the caller must then make the runs leave this
+        worker.
+
+        Args:
+            barriers: the start barrier of each run.
+            timeout_s: the longest wait; None for no limit.
+        """
         exits = []
         for barrier in barriers:
             for session in self._sessions_of(barrier.scheduler.branches):

@@ -250,7 +250,10 @@ class RunningStep(CurrentStep):
             _shared_signal.reset(token)
 
     def stop_shared_signal(self) -> None:
-        """Tell that code to stop. The rest of the step goes on with a new signal, unless it has to stop too."""
+        """Set the pinned stop signal, and give the rest of the step a new one.
+
+        If the signal is already set, the whole step has to stop, and nothing changes.
+        """
         signal = self._cancelled
         if signal is not None and not threading.Event.is_set(signal):  # `signal.is_set()` would set `was_seen`
             self._cancelled = _StopSignal()
@@ -458,7 +461,7 @@ class RunningStep(CurrentStep):
             self.run.owner.on_loop(self._steps.send, self)
 
     def withdraw(self, draft: object) -> None:
-        """Withdraw the parts of a draft. Readers discard all parts of the step, and get the others again."""
+        """Withdraw the parts of a draft. Readers discard all parts of the step, and receive the rest again."""
         with _sending:
             if self.parts is not None and self.parts.forget(draft):
                 self.run.owner.on_loop(self._send_again)

@@ -96,7 +96,7 @@ class StepThreads(Executor):
         self._is_next_urgent = True
 
     def retire_current(self) -> None:
-        """End the calling thread after its call, whose thread-local state may be broken or hold unfinished work."""
+        """End the calling thread after its call, since its thread-local state may be broken or hold open work."""
         self._retiring.add(threading.get_ident())
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Any:

@@ -196,7 +196,13 @@ class LimitedTries:
     # ------------------------------------------------------------ after the try
 
     def end_try(self, error: BaseException | None, abandoned_thread: asyncio.Future[Any] | None) -> None:
-        """Free the slot of a try as soon as its function has ended, and apply a pause that it has asked for."""
+        """Release a try's slot once its function has ended, and pause the limit if the function has asked to.
+
+        Args:
+            error: the `RetryLater` that the try has raised, if any.
+            abandoned_thread: the future of the function's thread, if that is still executing after a timeout or cancel.
+                The slot is then held until the thread ends.
+        """
         if abandoned_thread is None:
             self._release(pause_ms_of(error) or 0)
             return

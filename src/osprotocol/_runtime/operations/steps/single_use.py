@@ -186,7 +186,7 @@ class Originals:
                 attempt.claim.warn_once(text)
 
     def _matters(self, difference: Change) -> bool:
-        """Return whether a change is more than a filled `cached_property` or a new connection, which come back."""
+        """Return whether a replay would miss a change. It recreates a filled `cached_property` or a connection."""
         cls = type(difference.node.holder)
         return difference.part == "items" or any(
             not isinstance(getattr(cls, name, None), cached_property)
