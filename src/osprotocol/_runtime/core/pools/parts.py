@@ -139,7 +139,7 @@ class StepParts:
         self.history = SentParts()
 
     def add(self, part: bytes, draft: object = None) -> bool:
-        """Buffer a part, unless the try has ended. Return True for the first part, which needs a new write."""
+        """Buffer a part, unless the try has ended. Return True if no other part is waiting for a write."""
         with self._lock:
             if self._is_over:
                 return False

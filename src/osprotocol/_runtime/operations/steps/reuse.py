@@ -137,6 +137,7 @@ async def _resume(call: StepCall, unfinished: Recorded) -> Event | c.Entry | Non
     if begun.type == "step.retrying":
         await finish_retry_delay(call, begun)
         return None
+    # What remains is a step that has recorded its start, or a request about it, and has no outcome.
     await call.attempt.pass_boundary(call.branch, durable=False)
     has_receipt = call.definition.options.transaction is not None and has_receipt_key(call)
     if has_receipt and begun.type == "step.started":
@@ -171,7 +172,6 @@ async def _ask_if_undone(call: StepCall) -> EarlierWork:
 
 async def _ask_if_same_call(call: StepCall, request: AttentionRequest) -> Event | c.Entry | None:
     """Ask a person whether a step repeats an earlier call. Return the outcome they choose; None to execute the step."""
-    # What remains is a step that has recorded its start, or a request about it, and has no outcome.
     await call.attempt.pass_boundary(call.branch, durable=False)
     call.attempt.journal.record(start_entry(call))
     choice = await _request(call, *request).ask(is_opened=False)

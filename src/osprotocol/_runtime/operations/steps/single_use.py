@@ -74,8 +74,8 @@ def register_iterators(attempt: Attempt, name: str, position: str, identity: Ide
     reused = [
         source for source in sources if id(source) in iterator_uses and iterator_uses[id(source)].iterator() is source
     ]
-    earlier_uses = [iterator_uses[id(source)] for source in reused if not identity.is_shared(source)]
-    replayed_use = next((use for use in earlier_uses if use.is_replayed), None)
+    uses = [iterator_uses[id(source)] for source in reused if not identity.is_shared(source)]
+    replayed_use = next((use for use in uses if use.is_replayed), None)
     if replayed_use is not None:
         text = (
             f"At position {position}, step {name} gets an iterator that step {replayed_use.step} has read from, but a "
@@ -85,8 +85,8 @@ def register_iterators(attempt: Attempt, name: str, position: str, identity: Ide
             Difference(position, f"step {replayed_use.step}", f"step {name} with the same iterator", text, {})
         )
         raise Unwind
-    if earlier_uses:
-        problem = f"is an iterator that step {earlier_uses[0].step} has read from, so a replay cannot continue here; {_ADVICE}"
+    if uses:
+        problem = f"is an iterator that step {uses[0].step} has read from, so a replay cannot continue here; {_ADVICE}"
         error = InvalidValueError(f"an argument of step {name!r}", (("$", problem),))
         if attempt.claim.workflow.strict:
             raise error
