@@ -1,4 +1,12 @@
-"""Alerts for operators: runs that failed, that need attention, or that no worker can execute."""
+"""Finds the situations that operators should hear about, and reports them to `Alerts`, which logs them.
+
+There are two sources. Each commit of this process is inspected for failures, retries, long journals, attention
+requests, and requests whose rules on who may answer are ineffective or cannot be met. And a periodic check finds ready
+runs that no live worker can execute, which no commit would reveal.
+
+That check goes through the *lanes* of ready runs. A run's lane is its workflow, together with the queue if its start
+chose one.
+"""
 
 from __future__ import annotations
 
@@ -26,12 +34,21 @@ from osprotocol.workflow import known_workflows
 
 _CHECK_EVERY_US = 5 * US_PER_S
 _WATCH_EVERY_US = 2 * US_PER_S
+"""The shorter interval between checks that applies while `AlertReporter.watches_queues` is set."""
 _UNCLAIMED_US = 5 * US_PER_S
+"""How long a run must have been ready before its workflow is reported as unknown to all workers."""
 _OPENING_EVENTS = ("request.opened", "run.joined")
+"""The events that set or narrow who may answer a request. A start that joins a run adds a starter."""
 
 
 class _Unserved(NamedTuple):
-    """The ready runs of a workflow that no worker executes; `queue` is set if the reason is its queue."""
+    """The ready runs of a lane that no live worker executes.
+
+    Attributes:
+        runs: how many runs are ready.
+        oldest: the id of the first of these runs.
+        queue: their queue, if the problem is that no worker serves it; otherwise None.
+    """
 
     workflow: str
     runs: int
@@ -47,21 +64,24 @@ class _RestrictedRequest(NamedTuple):
 
 
 class AlertReporter:
-    """Emits alerts for the commits of this process, and for runs that wait for a worker in vain.
+    """Emits alerts for the commits of this process, and for ready runs that no worker can execute.
 
     Attributes:
-        watches_queues: it reports queues without workers even if another worker is older, because somebody in this
-            process may be waiting for one of their runs.
+        watches_queues: whether to report queues without workers even if this is not the oldest worker. It is set when
+            code in this process may be waiting for a run in such a queue.
     """
 
-    def __init__(self, worker: Worker, notices: Alerts) -> None:
+    def __init__(self, worker: Worker, alerts: Alerts) -> None:
         self._worker = worker
-        self._notices = notices
+        self._notices = alerts
         self._errors = ErrorLog()
         self.watches_queues = False
         self._checked_at = 0
-        self._understaffed: set[str] = set()  # workflows reported for too few people; finding that out reads every user
+        self._understaffed: set[str] = set()
+        """The workflows for which too few people to answer were reported. That check reads every user, so it is not
+        repeated."""
         self._unknown_workflows: dict[str, _Unserved] = {}
+        """The result of the last check, by lane. A lane is reported only when it first appears."""
 
     def on_changes(self, changes: dict[int, Change], errors_by_run: Mapping[int, BaseException]) -> None:
         """Report the changes that this process committed. Other processes report their own."""
@@ -80,8 +100,8 @@ class AlertReporter:
                     self._report_length(state, events)
                 if state.requests:
                     self._report_attention(state)
-            except Exception as raised:  # noqa: BLE001 - the other runs must still be reported
-                self._errors.report(f"cannot report on run {state.id}", raised)
+            except Exception as error:  # noqa: BLE001 - the other runs must still be reported
+                self._errors.report(f"cannot report on run {state.id}", error)
         if requests:
             with self._errors.guard("cannot check who may answer a request"):
                 self._check_people(requests)
@@ -94,6 +114,7 @@ class AlertReporter:
         return (state.queue or workflow.queue) not in self._worker.queues
 
     def _report_end(self, state: RunState, events: list[Event], exception: BaseException | None) -> None:
+        """Report a run with an error if these events ended it. `exception` is None if no attempt here raised it."""
         if not any(event.type in ("run.failed", "run.cancelled") for event in events):
             return
         if (problem := cleanup_problem(state)) is not None:
@@ -104,6 +125,7 @@ class AlertReporter:
         self._notices.failed(state.id, state.workflow, error["type"], error["message"], cause)
 
     def _report_tries(self, state: RunState, events: list[Event]) -> None:
+        """Report each failed step or attempt that will be retried."""
         for event in events:
             if event.type in ("step.retrying", "run.retrying"):
                 data = decode(event.value)
@@ -111,6 +133,7 @@ class AlertReporter:
                 self._notices.failed_try(state.id, state.workflow, event.name, data["attempt"], data["error"], next_at)
 
     def _report_length(self, state: RunState, events: list[Event]) -> None:
+        """Report a run whose journal is close to the limit on events."""
         for event in events:
             if event.type == NEAR_LIMIT:
                 detail = decode(event.value)
@@ -122,6 +145,7 @@ class AlertReporter:
                 self._notices.needs_attention(state.id, request.id, request.prompt, state.workflow)
 
     def _check_people(self, requests: list[_RestrictedRequest]) -> None:
+        """In the background, compare the rules of new requests with the existing users, and report any problems."""
         now = self._worker.clock.now()
 
         def check(reader: Reader) -> list[list[Problem]]:
@@ -133,8 +157,9 @@ class AlertReporter:
                 for state, request in requests
             ]
 
-        def emit(found: list[list[Problem]] | None, _: BaseException | None) -> None:
-            for (state, request), problems in zip(requests, found or (), strict=False):
+        def emit(problems_per_request: list[list[Problem]] | None, _: BaseException | None) -> None:
+            # If the read has failed, there are no results, and nothing is reported.
+            for (state, request), problems in zip(requests, problems_per_request or (), strict=False):
                 for problem in problems:
                     self._notices.weak_request(state.id, request.id, state.workflow, *problem)
                     if problem.kind in ("quorum", "accounts"):
@@ -143,18 +168,23 @@ class AlertReporter:
         self._worker.readers.read_later(check, emit)
 
     async def check(self, *, is_oldest: bool = True) -> None:
-        """Report each workflow that has ready runs and no living worker. That is the job of the oldest worker."""
+        """Report each lane that has ready runs and no live worker, unless the last check was too recent.
+
+        Only the oldest worker does this, to avoid duplicate alerts; `watches_queues` is the exception.
+        """
         worker, now = self._worker, self._worker.clock.now()
-        pause_us = _WATCH_EVERY_US if self.watches_queues else _CHECK_EVERY_US
-        if now - self._checked_at < pause_us or not (is_oldest or self.watches_queues):
+        interval_us = _WATCH_EVERY_US if self.watches_queues else _CHECK_EVERY_US
+        if now - self._checked_at < interval_us or not (is_oldest or self.watches_queues):
             return
         self._checked_at = now
         with self._errors.guard("cannot look for runs that no worker can execute"):
             owned = worker.store.owned
-            unknown = await worker.readers.read_small(lambda reader: _unknown_workflows(reader, owned.worker_key, now))
-            for name in unknown.keys() - self._unknown_workflows.keys():
-                self._notices.unknown_workflow(*unknown[name])
-            self._unknown_workflows = unknown
+            unserved_by_lane = await worker.readers.read_small(
+                lambda reader: _unknown_workflows(reader, owned.worker_key, now)
+            )
+            for lane in unserved_by_lane.keys() - self._unknown_workflows.keys():
+                self._notices.unknown_workflow(*unserved_by_lane[lane])
+            self._unknown_workflows = unserved_by_lane
 
 
 def _newly_restricted(state: RunState, events: list[Event]) -> list[RequestState]:
@@ -174,21 +204,28 @@ def _has_rules(request: RequestState) -> bool:
 
 def _is_affected(request: RequestState, events: list[Event]) -> bool:
     """Return whether these events opened the request, or excluded more people from it."""
+    # A request's id ends with the number of the event that opened it.
     number = int(request.id.rpartition("-")[2])
     return any(event.number == number or event.type == "run.joined" for event in events)
 
 
-def _unknown_workflows(reader: Reader, me: int | None, now: int) -> dict[str, _Unserved]:
-    """Return the lanes without a worker: all if `me` is the oldest worker, else those whose queue has none."""
-    living = list(map(Peer._make, reader.rows_for_display("living_workers")))
-    is_oldest = bool(living) and living[0].key == me
-    known = {name for peer in living for name in codes_in(peer.workflows)}
-    unknown, name = dict[str, _Unserved](), ""
+def _unknown_workflows(reader: Reader, worker_key: int | None, now: int) -> dict[str, _Unserved]:
+    """Return the lanes that have ready runs but no live worker.
+
+    If `worker_key` is not the oldest worker, the result has only the lanes whose queue no worker serves.
+    """
+    live_peers = list(map(Peer._make, reader.rows_for_display("living_workers")))
+    is_oldest = bool(live_peers) and live_peers[0].key == worker_key
+    served_workflows = {name for peer in live_peers for name in codes_in(peer.workflows)}
+    unserved_by_lane, name = dict[str, _Unserved](), ""
+    # Each query skips to the first run of the next lane, so the cost does not grow with the backlog.
     while rows := reader.rows("next_ready_lane", (name,)):
         name, run_id, ready_at = rows[0]
-        run = reader.find(run_id) if name not in known else None
+        run = reader.find(run_id) if name not in served_workflows else None
         if run is not None and not has_worker(reader, run):
             queue = unserved_queue(reader, run)
             if queue is not None or (is_oldest and ready_at < now - _UNCLAIMED_US):
-                unknown[name] = _Unserved(run.workflow, scalar(reader.rows("count_ready", (name,))), run_id, queue)
-    return unknown
+                unserved_by_lane[name] = _Unserved(
+                    run.workflow, scalar(reader.rows("count_ready", (name,))), run_id, queue
+                )
+    return unserved_by_lane

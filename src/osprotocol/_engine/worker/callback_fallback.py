@@ -1,4 +1,11 @@
-"""`CallbackFallback`: a client leaves a workflow's callbacks to its workers, and takes those that no worker is left to call."""
+"""Lets a client call a workflow's callbacks when no worker is alive to call them.
+
+The callbacks that a workflow declares, such as ``on_complete``, belong on its workers. But a client that executes no
+runs can also cause an event, for example by cancelling a run, and a worker that joins later never learns of that event.
+So the client polls until a worker has *claimed* the event in the table ``hooks``, and calls the callbacks itself if no
+worker is left that could. `Callbacks` claims the event before any call, so a wrong guess about a worker never causes a
+second call.
+"""
 
 from __future__ import annotations
 
@@ -18,15 +25,24 @@ from osprotocol._store.queries import scalar
 
 _POLL_S, _CLOSING_POLL_S = 0.25, 0.02
 _SILENT_S = 5.0
-"""Three heartbeats. A client that has just connected cannot tell a dead worker from a living one any sooner."""
+"""How long to wait for proof that a worker is alive: three heartbeats. A client that has just connected cannot tell a
+dead worker from a live one any sooner."""
 _WATCHED_S, _CLOSING_WATCHED_S = 600.0, 4.0
-"""Then a call is left for good to a worker that is surely alive, or else taken. A killed worker can seem surely alive
-for two more heartbeats."""
+"""How long an event is watched, normally and while the client closes. After that, it is left for good to a worker that
+is surely alive, or else handled here. A killed worker can seem surely alive for two more heartbeats."""
 
 
 @dataclass
 class _Call:
-    """The callbacks of one event. Times are those of the event loop."""
+    """An event whose callbacks no process is known to have claimed. Times are those of the event loop.
+
+    Attributes:
+        take: queues the callbacks in this process.
+        seen_s: when the watch began.
+        worker_seen_s: when one of the `workers` was last known to be alive; at first, `seen_s`.
+        workers: the keys of the workers that may still call the callbacks; None before the first check. The set only
+            shrinks, because a worker that joins later never learns of the event.
+    """
 
     state: RunState
     event: Event
@@ -34,11 +50,10 @@ class _Call:
     seen_s: float
     worker_seen_s: float
     workers: set[int] | None = None
-    """Those that were registered when it was first checked. One that joins later never learns of the event."""
 
 
 class CallbackFallback:
-    """Watches each call until a worker has claimed it: a worker may be stopping, or may have died unnoticed."""
+    """Watches each event until a worker has claimed it, since a worker may be stopping or may have died unnoticed."""
 
     def __init__(self, host: Host) -> None:
         self._host = host
@@ -46,16 +61,19 @@ class CallbackFallback:
         self._watcher: asyncio.Task[None] | None = None
         self._watched_s = _WATCHED_S
 
-    async def add(self, state: RunState, event: Event, take: Callable[[], None]) -> None:
-        """Call `take` as soon as no worker is alive for an event, unless one has claimed it. Keeps a run's order."""
+    async def add(self, state: RunState, event: Event, call_locally: Callable[[], None]) -> None:
+        """Watch an event, and call `call_locally` if no worker claims it and none is left that could.
+
+        The events of one run are handled in the order in which they were added.
+        """
         now_s = loop_s(self._host.loop)
-        self._calls_by_run.setdefault(state.key, []).append(_Call(state, event, take, now_s, now_s))
+        self._calls_by_run.setdefault(state.key, []).append(_Call(state, event, call_locally, now_s, now_s))
         await self._check([state.key])
         if self._calls_by_run and (self._watcher is None or self._watcher.done()):
             self._watcher = start_task(self._watch(), context=Context())
 
     async def close(self) -> None:
-        """Wait until each call is taken, or is with a worker that is alive."""
+        """Wait until each event is claimed, handled here, or left to a live worker. Give up if the store fails."""
         self.stop()
         self._watched_s = _CLOSING_WATCHED_S
         while self._calls_by_run:
@@ -65,7 +83,7 @@ class CallbackFallback:
                 await asyncio.sleep(_CLOSING_POLL_S)
 
     def stop(self) -> None:
-        """Stop watching."""
+        """Cancel the background polling."""
         if self._watcher is not None:
             self._watcher.cancel()
 
@@ -75,7 +93,7 @@ class CallbackFallback:
             await self._check(list(self._calls_by_run))
 
     async def _check(self, keys: list[int]) -> bool:
-        """Take or forget the calls of some runs, as far as that is decided. Return False if the store has failed."""
+        """Read the workers and the claimed events of some runs, and act on them. Return False if the read failed."""
 
         def read(reader: Reader) -> tuple[list[Peer], list[int | None]]:
             peers = list(map(Peer._make, reader.rows("living_workers", ())))
@@ -83,30 +101,37 @@ class CallbackFallback:
 
         is_checked = False
         with self._host.writer.errors.guard("cannot see whether a worker calls a callback"):
-            self._host.store.follow()  # a store that rests sees no heartbeats
+            self._host.store.follow()  # The store sees heartbeats only while it follows other processes.
             needs = [("living_workers", ()), *(("claimed_hook", (key,)) for key in keys)]
             peers, claimed_numbers = await self._host.readers.read_small(read, needs)
-            for key, claimed in zip(keys, claimed_numbers, strict=True):
-                self._settle(key, claimed, peers)
+            for key, claimed_number in zip(keys, claimed_numbers, strict=True):
+                self._settle(key, claimed_number, peers)
             is_checked = True
         return is_checked
 
-    def _settle(self, key: int, claimed: int | None, peers: list[Peer]) -> None:
+    def _settle(self, key: int, claimed_number: int | None, peers: list[Peer]) -> None:
+        """Handle, drop or keep watching each event of one run.
+
+        `claimed_number` is the number of the run's last claimed event: 0 if none was claimed, and None if the run no
+        longer exists.
+        """
         calls = self._calls_by_run.pop(key, [])
-        if claimed is None:
-            return  # the run was deleted, with the record of what was called
+        if claimed_number is None:
+            return  # The run was deleted, together with the record of which events were claimed.
         for call in calls:
-            verdict = "forget" if call.event.number <= claimed else self._judge(call, peers)
+            action = "forget" if call.event.number <= claimed_number else self._judge(call, peers)
+            # An event must not overtake an earlier event of its run that is still being watched.
             is_behind_another = key in self._calls_by_run
-            if verdict == "wait" or is_behind_another:
+            if action == "wait" or is_behind_another:
                 self._calls_by_run.setdefault(key, []).append(call)
-            elif verdict == "take":
+            elif action == "take":
                 call.take()
 
     def _judge(self, call: _Call, peers: list[Peer]) -> Literal["take", "wait", "forget"]:
+        """Return what to do about an unclaimed event: ``take`` it, ``wait``, or ``forget`` it and rely on a worker."""
         liveness, now_s = self._host.store.liveness, loop_s(self._host.loop)
-        living = {peer.key for peer in peers if peer.calls_back(call.state) and liveness.is_alive(peer.key)}
-        call.workers = living if call.workers is None else call.workers & living
+        live_keys = {peer.key for peer in peers if peer.calls_back(call.state) and liveness.is_alive(peer.key)}
+        call.workers = live_keys if call.workers is None else call.workers & live_keys
         is_last_check = now_s - call.seen_s >= self._watched_s
         if any(map(liveness.is_surely_alive, call.workers)):
             call.worker_seen_s = now_s

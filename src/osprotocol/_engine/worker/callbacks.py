@@ -89,7 +89,9 @@ class Callbacks:
         if is_worker:
             self._put(state.id, call)
         else:
-            self._put(state.id, partial(self.standby.add, state, event, take=partial(self._put, state.id, call)))
+            self._put(
+                state.id, partial(self.standby.add, state, event, call_locally=partial(self._put, state.id, call))
+            )
 
     def _functions_of(self, workflow: Workflow[..., Any] | None, queue: str | None) -> RunOptions | None:
         is_ours = workflow is not None and workflow.options.has_functions and self._serves(workflow, queue)

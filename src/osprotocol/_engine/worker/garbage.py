@@ -1,32 +1,40 @@
-"""`GarbageCollections`: collects less often while a process of `osp` drains a backlog."""
+"""Makes Python's garbage collector run less often while a worker drains a backlog of quick runs.
+
+The objects of quick runs are freed within a commit or two, so collections during that time find nothing. The threshold
+applies to the whole process, so the engine uses this only in processes of `osp`.
+"""
 
 from __future__ import annotations
 
 import gc
 
 _MANY_CLAIMS = 16
+"""A commit that claims at least this many runs indicates a backlog."""
 _THRESHOLD = 20_000
 
 
 class GarbageCollections:
-    """The objects of quick runs are freed within a commit or two, so collections among them find nothing.
+    """Raises the threshold of the youngest generation while commits claim many runs.
 
-    The usual threshold returns with the first smaller commit: slow steps may leave large cycles behind.
+    The first commit that claims fewer restores the threshold, because slow steps may leave large cycles behind.
     """
 
     def __init__(self) -> None:
         self._usual = 0
+        """The threshold to restore; 0 while the threshold is not raised."""
 
-    def on_commit(self, claimed: int) -> None:
+    def on_commit(self, claimed_count: int) -> None:
         """Adapt the threshold to the number of runs that a commit has claimed."""
-        if claimed >= _MANY_CLAIMS and not self._usual:
+        if claimed_count >= _MANY_CLAIMS and not self._usual:
             self._usual = gc.get_threshold()[0]
             gc.set_threshold(self._raised)
-        elif claimed < _MANY_CLAIMS and self._usual:
-            if gc.get_threshold()[0] == self._raised:  # or the user's code has set its own
+        elif claimed_count < _MANY_CLAIMS and self._usual:
+            # Otherwise the user's code has set its own threshold, which must stay.
+            if gc.get_threshold()[0] == self._raised:
                 gc.set_threshold(self._usual)
             self._usual = 0
 
     @property
     def _raised(self) -> int:
+        """The threshold during a backlog. It stays 0 if the program has disabled collections with that value."""
         return max(self._usual, _THRESHOLD) if self._usual else 0

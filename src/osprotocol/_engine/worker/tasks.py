@@ -1,4 +1,9 @@
-"""`BackgroundTasks`: the worker's own tasks, which run beside the attempts."""
+"""`BackgroundTasks`, which runs the worker's own asyncio tasks beside the attempts.
+
+The event loop keeps only weak references to tasks, and a new task normally inherits the context variables of the code
+that created it. The worker's tasks are often created from workflow code, but must not count as part of that code. So
+they are spawned here, with a reference and with clean context variables.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,8 @@ class BackgroundTasks:
     """Spawns tasks, keeps a reference to each until it ends, and logs their errors.
 
     Attributes:
-        variables: the context variables when the client opened. Attempts and callbacks each start with a copy.
+        variables: the context variables from when the client opened, without an actor or a current run. Attempts and
+            callbacks each start with a copy.
         pending: the tasks that have not ended. Shutdown waits for them.
     """
 
@@ -42,7 +48,11 @@ class BackgroundTasks:
             self._errors.report("a task of the worker failed", error)
 
     def detached_variables(self) -> Context:
-        """Return context variables for code outside a workflow. What that code logs still goes to the run's log."""
+        """Return context variables for code that is not part of any workflow.
+
+        If the caller is a branch of an attempt, the copy keeps `executing_attempt`, so that whatever the detached code
+        logs still goes to that run's log.
+        """
         variables = self.variables.copy()
         attempt = executing_attempt.get()
         if attempt is not None and attempt.scheduler.branch_here() is not None:

@@ -1,4 +1,13 @@
-"""`Worker`: executes the runs that `Claimer` claims, and is the `Host` of their attempts."""
+"""`Worker`, which executes the claimed runs of one process and is the `Host` of their attempts.
+
+`Claimer` chooses and claims runs, the worker creates an `Attempt` for each and passes later commits on to it, and
+`Completer` records how the attempt ended. Every embedded engine has a `Worker`, but only one that `Membership` has
+registered claims runs.
+
+An attempt takes one of the worker's `concurrency` *slots* while it executes. An attempt that only waits *lingers*: it
+stays in memory for `linger_s` without a slot, and then parks its run. A *warm* attempt stays in memory even after that;
+`WarmRuns` keeps it, and it is not in `attempts`.
+"""
 
 from __future__ import annotations
 
@@ -53,21 +62,31 @@ _RETRY_S = 0.2
 
 
 class Worker:
-    """Executes runs of the workflows that this process defines.
+    """Executes runs of the workflows that this process defines. Except for `on_loop`, use it on the event loop.
 
     Args:
-        concurrency: how many runs execute at once; runs that wait for people or timers do not count.
-        threads: how many sync steps execute at once, if not as many as usual.
-        linger_s: seconds that a waiting run stays in memory; 0 is the always-park mode for tests.
-        queues: it executes only the workflows of these queues; None for all.
+        concurrency: how many runs execute at once. Runs that wait for people or timers do not count.
+        threads: how many sync steps execute at once; None for the default.
+        linger_s: how long a waiting run stays in memory. Tests use 0, to park at every wait.
+        queues: the queues whose runs the worker executes; None for all.
 
     Attributes:
-        key: its row in the table of workers; None until it has registered.
-        accepts: whether it claims runs.
-        stores_schedules: whether it stores the schedules that workflows declare.
-        rehearsals: how many of its runs have no attempt, because they are being rehearsed.
-        left: runs that fit only other workers' code, or whose ancestor's queue is paused, each with its last event.
-            They are not claimed here until they have a newer event, or the workers or pauses change.
+        key: the key of the worker's row in the table ``workers``; None until it has registered.
+        accepts: whether the worker claims runs. False before it has registered, after an eviction and during shutdown.
+        attempts: the attempts that execute or linger, by run key.
+        running: the steps that are executing.
+        stall: which branch is executing on the event loop, and since when. `Watchdog` reads it.
+        variables: the context variables of which each attempt gets a copy.
+        stores_schedules: whether the worker stores the schedules that workflows declare.
+        rehearsals: how many replay checks that `diagnose` started are in progress. Their runs are claimed, but have no
+            attempt.
+        left: the runs that this worker leaves to others, as the number of each run's last event by run key. They match
+            only other workers' code, or an ancestor's queue is paused. An entry is removed when its run has a newer
+            event, or when the workers or the pauses change.
+        make_attempt: creates an attempt. `EarlierRuns` and the testing tools replace it to observe attempts.
+        on_joined: called when the worker has registered, or has new workflows or schedules. The engine then looks for
+            due timers.
+        errors_by_run: the exceptions of the failures that are being committed, for their alerts.
     """
 
     def __init__(
@@ -103,13 +122,14 @@ class Worker:
         self.key: int | None = None
         self.accepts = False
         self._is_interrupted = False
+        """Whether `set_interrupted` currently holds all attempts."""
         self.queues = queues
         self.stores_schedules = False
         self.rehearsals = 0
         self.left: dict[int, int] = {}
         self.starts = StartCommands(writer, clock, ids)
         self.callbacks: Callbacks = Callbacks(self, self.tasks, self.serves)
-        # The parts of `Host` that others implement. They are bound here, so they cost no extra call.
+        # Other objects implement these methods of `Host`. Binding them here saves a forwarding call.
         self.start_command, self.start_child = self.starts.build, start_child
         self.call_back = self.callbacks.call_back
         self.remember_options = self.callbacks.remember_options
@@ -126,31 +146,36 @@ class Worker:
         self._completer = Completer(self, logs, self.callbacks, self.tasks)
         self.errors_by_run = self._completer.errors
         self._lingering: dict[Claim, Eviction] = {}
+        """The attempts that only wait, and so have no slot. The one that has waited longest is first."""
         self._releasing: set[tuple[int, int]] = set()
+        """The run key and epoch of each claim that `release_claim` is still trying to release."""
         self._ended: asyncio.Event = asyncio.Event()
+        """Set when the last attempt leaves `attempts`."""
 
     @property
     def executing(self) -> int:
         """The number of attempts in memory that are not only waiting."""
         return len(self.attempts) - len(self._lingering)
 
-    def serves(self, workflow: Workflow[..., Any], chosen: str | None = None) -> bool:
-        """Return whether this worker has the queue that a start has `chosen`, or else that of its workflow."""
-        return self.queues is None or (chosen or workflow.queue) in self.queues
+    def serves(self, workflow: Workflow[..., Any], chosen_queue: str | None = None) -> bool:
+        """Return whether this worker serves a run's queue: the one its start chose, or else the workflow's."""
+        return self.queues is None or (chosen_queue or workflow.queue) in self.queues
 
     # ----------------------------------------------------------------- claiming
 
     def begin(self, claimed: list[tuple[RunState, list[Event]]]) -> None:
-        """Start the attempts of runs whose claim is committed."""
+        """Start an attempt for each run whose claim is committed. Each run comes with the events its claim read."""
         for state, events in claimed:
             if state.owner != self.key:
-                continue  # it ended, or another worker took it, in the same transaction
-            # If this committed claim has the epoch of a doubtful one, the doubtful one did not commit.
+                continue  # The run ended, or another worker took it, in the same transaction.
+            # An earlier claim whose commit was in doubt may be queued for release. If it has the same epoch, it never
+            # committed, and releasing it would release this claim instead.
             self._releasing.discard((state.key, state.epoch))
             self.claimer.on_started(state)
-            known = self.attempts.get(state.key)
-            if known is not None:
-                known.eviction.fence()
+            stale_attempt = self.attempts.get(state.key)
+            if stale_attempt is not None:
+                # The new claim supersedes the one under which this attempt executes.
+                stale_attempt.eviction.fence()
             try:
                 workflow = find_workflow(state.workflow)
             except UnknownWorkflowError:
@@ -169,25 +194,31 @@ class Worker:
             self.quarantine(state, describe(error))
 
     def quarantine(self, claimed: RunState, problem: str) -> None:
-        """Release a run whose journal is unusable, and open an attention request for it."""
+        """Release a claimed run whose journal is unusable, and open an attention request that holds the run."""
         self.writer.put_quietly(lambda transaction: self.claimer.quarantine(transaction, claimed.key, problem))
         self.release_claim(claimed)
 
     def _begin(self, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
-        """Create or resume the attempt. `events` are the whole chapter, or start at the claim if that is long."""
+        """Create the attempt of a claimed run, or resume its warm attempt.
+
+        `events` are the whole current chapter if that is short, and otherwise only the events of the claim. The code
+        starts at once if `events` are all that it needs. In every other case, `_catch_up` continues in the background.
+        """
         attempt = self.warm.take(state, workflow) if state.key in self.warm.copies else None
-        is_read = attempt is None and events[0].number == state.chapter
-        if is_read and (state.attempt > 1 or state.origin is not None):
-            is_read = not uses_patches(workflow)  # see `find_earlier_patches`, which needs the phase of loading
+        can_start_now = attempt is None and events[0].number == state.chapter
+        if can_start_now and (state.attempt > 1 or state.origin is not None):
+            # A retry or fork whose code uses patches must go through `_catch_up`, because `find_earlier_patches` runs
+            # while the journal is loading.
+            can_start_now = not uses_patches(workflow)
         if attempt is None:
             attempt = self.make_attempt(self, workflow, state, History())
         else:
             attempt.claim.renew(state)
-        if is_read:
+        if can_start_now:
             attempt.journal.load(attempt.journal.new_reader(), events)
         self._apply_holds(attempt)
         self.attempts[state.key] = attempt
-        if not is_read:
+        if not can_start_now:
             attempt.scheduler.set_loading(True)
             self.tasks.spawn(self._catch_up(attempt, attempt.claim.state))
             return
@@ -198,7 +229,7 @@ class Worker:
             self.check_timeout(attempt)
 
     def _apply_holds(self, attempt: Attempt) -> None:
-        """Bring a new or warm attempt up to date with what holds this worker's runs."""
+        """Bring a new or warm attempt up to date with the worker's shutdown, interrupt and paused queues."""
         if not self.accepts:
             attempt.barrier.hold("shutdown")
         if self._is_interrupted or "interrupt" in attempt.barrier.holds:
@@ -207,7 +238,8 @@ class Worker:
             self._check_pause(attempt)
 
     async def _catch_up(self, attempt: Attempt, claimed: RunState) -> None:
-        from osprotocol._engine.worker.mismatches import find_earlier_patches  # as in `start_code`
+        """Read the journal of an attempt, start or continue its code, and pass on the events that it missed."""
+        from osprotocol._engine.worker.mismatches import find_earlier_patches  # Imported late; see `start_code`.
 
         is_warm = attempt.scheduler.root is not None
         missed = await catch_up(attempt, claimed, self.quarantine, find_earlier_patches)
@@ -218,25 +250,29 @@ class Worker:
             self.on_changes({attempt.claim.key: Change(attempt.claim.state, missed)})
             self.check_timeout(attempt)
         elif not is_warm:
+            # The code never started, so nothing else would end the attempt and free its slot.
             attempt.has_ended(Unwind(), None)
 
     def start_code(self, attempt: Attempt) -> None:
         """Call the workflow's function for an attempt whose journal has been read."""
-        from osprotocol._runtime.operations.context import execute  # see `Backend.monitor`
+        # Imported late, because clients that execute no runs do not need it. `Backend.monitor` imports it in advance
+        # when a worker starts.
+        from osprotocol._runtime.operations.context import execute
 
         self.variables.copy().run(attempt.start, execute(attempt))
 
     # ---------------------------------------------------------- attempt lifecycle
 
     def attempt_ended(self, attempt: Attempt, error: BaseException | None, result: Any) -> None:
-        """Complete an attempt whose code returned or raised."""
+        """Record the end of an attempt whose code returned, raised or was unwound, and free its slot."""
+        # A warm attempt has already given up its claim and its slot.
         if attempt.claim.phase in PARKED:
             self.warm.ended(attempt)
             return
         if self.attempts.get(attempt.claim.key) is attempt:
             del self.attempts[attempt.claim.key]
         if attempt.write_buffer.deferred:
-            attempt.write_buffer.write_deferred()  # an attempt that unwinds records nothing
+            attempt.write_buffer.write_deferred()  # An attempt that is being unwound records nothing.
         if not attempt.claim.is_over:
             attempt.claim.move("end")
             error = attempt.diagnostics.verdict(error)
@@ -247,24 +283,25 @@ class Worker:
         self._free_slot(attempt.claim)
 
     def end_halted(self, attempt: Attempt) -> None:
-        """End an attempt that is out of time, now that the undos of its sagas have run."""
+        """End an attempt that was halted because it ran out of time, once the undos of its sagas have run."""
         if attempt.claim.state.cancel == "cancelling":
             self._completer.end_cut_off(attempt)
         else:
             self.check_timeout(attempt)
 
     def fail_attempt(self, attempt: Attempt, error: Exception) -> None:
-        """Unload the code of an attempt, and end the attempt with an error."""
+        """Unwind the code of an attempt, and end the attempt with an error."""
         attempt.eviction.leave(None)
         self.tasks.spawn(self._completer.end_with_error(attempt, error))
 
     def _free_slot(self, claim: Claim) -> None:
+        """Account for an attempt that has left `attempts`. A lingering attempt has freed its slot already."""
         self.claimer.on_stopped(claim.key, has_slot=self._lingering.pop(claim, None) is None)
         if not self.attempts:
             self._ended.set()
 
     def on_attempt_idle(self, claim: Claim) -> None:
-        """Free the slot of an attempt that is only waiting."""
+        """Free the slot of an attempt that is only waiting. If too many attempts linger, park the oldest."""
         if claim not in self._lingering:
             self._lingering[claim] = self.attempts[claim.key].eviction
             self.claimer.on_stopped(claim.key)
@@ -278,7 +315,7 @@ class Worker:
             self.claimer.on_started(claim.state, has_waited=True)
 
     def keep_warm(self, claim: Claim) -> bool:
-        """Try to keep an attempt warm that is about to park its run. Returns whether it stays in memory."""
+        """Try to keep the attempt of a run that is about to park in memory, and return whether it is kept."""
         if not self.warm.add(self.attempts[claim.key]):
             return False
         del self.attempts[claim.key]
@@ -286,7 +323,11 @@ class Worker:
         return True
 
     def release_claim(self, claimed: RunState) -> None:
-        """Release a run to all workers if this claim on it still holds. Retries until the store works."""
+        """Release a run to all workers, if this claim on the run still holds.
+
+        This is also safe for a claim whose commit is in doubt. After a failure of the store, the release is retried for
+        as long as the worker accepts runs.
+        """
         claim = claimed.key, claimed.epoch
         self._releasing.add(claim)
 
@@ -294,7 +335,8 @@ class Worker:
             if claim not in self._releasing:
                 return
             state = transaction.state(claimed.key)
-            is_same_run = claimed.id in (state.id, "")  # a predicted run has no id until its claim is acknowledged
+            # A run that was claimed on a prediction has no id until its claim is acknowledged.
+            is_same_run = claimed.id in (state.id, "")
             is_ours = is_same_run and state.owner == self.key and state.epoch == claimed.epoch
             if is_ours and not state.is_final:
                 command = c.Yield(state.epoch, state.event, release=True, runnable=True, is_lost=state.executing)
@@ -315,10 +357,10 @@ class Worker:
     def on_loop(self, function: Callable[..., Any], *args: Any) -> None:
         """Call a function on the event loop, from any thread. Does nothing once the loop is closed."""
         try:
-            here = asyncio.get_running_loop()
+            running_loop = asyncio.get_running_loop()
         except RuntimeError:
-            here = None
-        if here is self.loop:
+            running_loop = None
+        if running_loop is self.loop:
             function(*args)
         elif not self.loop.is_closed():
             self.loop.call_soon_threadsafe(function, *args)
@@ -328,7 +370,10 @@ class Worker:
     def start_detached(
         self, transaction: Transaction, workflow: Workflow[..., Any], start: c.Start, starter: RunState
     ) -> tuple[str, bool]:
-        """Start a run without a parent for the code of `starter`. Return its id, and whether it is new."""
+        """Start a run without a parent for the code of `starter`. Return the run's id, and whether it is new.
+
+        The run inherits the labels of `starter`, and the people who started `starter` count as its starters too.
+        """
         starters = (*parse_policy(start.policy).starters, *parse_policy(starter.policy).starters)
         start = inheriting(start, starter.labels)._replace(policy=with_starters(start.policy, starters))
         state, is_new = accept(transaction, workflow, start._replace(started_in=starter.id), workflow.run_options)
@@ -337,13 +382,13 @@ class Worker:
         return state.id, is_new
 
     def check_options(self, workflow: Workflow[..., Any], options: RunOptions) -> None:
-        """Reject the functions in a start's options that only a worker of another queue could call."""
+        """Reject a start's options if they contain functions that only a worker of another queue could call."""
         if not self.serves(workflow, options.queue):
             reject_functions(options, options.queue or workflow.queue)
 
     def diagnose(self, attempt: Attempt, difference: Difference) -> None:
-        """Rehearse the run of an attempt that has met a difference, and then release or stop it."""
-        from osprotocol._engine.worker.mismatches import settle  # as in `start_code`
+        """Start a replay check for a run whose code differs from its journal, which releases or stops the run."""
+        from osprotocol._engine.worker.mismatches import settle  # Imported late; see `start_code`.
 
         async def check_replay() -> None:
             try:
@@ -355,12 +400,12 @@ class Worker:
         self.tasks.spawn(check_replay())
 
     def judge_cancel(self, attempt: Attempt) -> None:
-        """Call ``before_cancel`` in the background, and record its verdict."""
+        """Call ``before_cancel`` in the background, and record whether it vetoes the cancel."""
         attempt.eviction.set_judging("cancel", True)
         self.tasks.spawn(self._completer.judge_cancel(attempt))
 
     def check_timeout(self, attempt: Attempt) -> None:
-        """Check the timeout of a run that was already due when it was claimed."""
+        """Schedule a check of an attempt's timeout if the run is already due, as it may be when it is claimed."""
         state = attempt.claim.state
         if is_overdue(state) or (state.due_at is not None and state.due_at <= self.clock.now()):
             self.loop.call_soon(self.on_timer_due, state.key)
@@ -372,6 +417,7 @@ class Worker:
             self.tasks.spawn(self._judge_timeout(attempt))
 
     async def _judge_timeout(self, attempt: Attempt) -> None:
+        """Apply a run's timeout, unless the run still has time once its time without a worker is discounted."""
         state = attempt.claim.state
         due_at = timeout_at(state)
         if due_at is not None and may_count_downtime(state):
@@ -396,13 +442,14 @@ class Worker:
             if key in self.left and self.left[key] != change.state.event:
                 del self.left[key]
             if change.state.ready_at is not None:
-                # Also if it had an attempt here: that has just been fenced, and any worker may claim the run.
+                # This includes a run that had an attempt here: the attempt has just been fenced, and any worker may
+                # claim the run.
                 self.claimer.backlog = True
         if self.claimer.backlog:
             self.claimer.claim_more()
 
     def obey_pauses(self) -> None:
-        """Hold the runs of paused queues and workflows, and continue those that were resumed."""
+        """Hold the runs of paused queues and workflows, and continue the runs whose pause has ended."""
         for attempt in list(self.attempts.values()):
             was_paused = "queue" in attempt.barrier.holds
             if self._check_pause(attempt) != was_paused:
@@ -413,19 +460,24 @@ class Worker:
         self.tasks.spawn(self._refill_queues())
 
     async def _refill_queues(self) -> None:
+        """Admit the runs that a pause kept waiting for a limit. Retry while the store fails."""
         while self.accepts:
-            with contextlib.suppress(StoreError):  # the writer has logged it
+            with contextlib.suppress(StoreError):  # The writer has logged the error.
                 return await refill_queues(self.writer)
             await asyncio.sleep(_RETRY_S)
 
     def _check_pause(self, attempt: Attempt) -> bool:
-        with contextlib.suppress(Unwind):  # the store has failed, so the run is no longer ours
+        """Hold or release an attempt according to the pauses of queues and workflows. Return whether it is held."""
+        with contextlib.suppress(Unwind):  # `Unwind` means that the store has failed, and the claim is lost.
             load = partial(attempt.journal.read, self.store.loop_reader.load)
             attempt.barrier.hold("queue", self.claimer.is_paused(attempt.claim.state, load))
         return "queue" in attempt.barrier.holds
 
     def set_interrupted(self, is_interrupted: bool) -> None:
-        """Start no more steps, or start them again. Nothing is stored, so the hold ends with this process."""
+        """Keep all attempts from starting steps, or let them start steps again.
+
+        The command line uses this while it follows a run. Nothing is stored, so the hold ends with this process.
+        """
         self._is_interrupted = is_interrupted
         for attempt in list(self.attempts.values()):
             attempt.barrier.set_interrupted(is_interrupted)
@@ -433,7 +485,7 @@ class Worker:
                 attempt.pump()
 
     def park_runs(self) -> None:
-        """Start no more steps, and park each run as soon as its running steps have ended."""
+        """For a shutdown, start no more steps, and park each run as soon as its running steps have ended."""
         self.warm.clear()
         self.running.record_now(self.running.steps)
         for attempt in list(self.attempts.values()):
@@ -442,7 +494,7 @@ class Worker:
                 attempt.eviction.park_now()
 
     async def wait_until_idle(self, timeout_s: float) -> None:
-        """Wait until no attempt is in memory, or until the timeout."""
+        """Wait until no attempt executes or lingers. At the timeout, return without an error."""
         if self.attempts:
             self._ended.clear()
             with contextlib.suppress(TimeoutError):
