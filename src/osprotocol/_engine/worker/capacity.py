@@ -1,4 +1,15 @@
-"""`Capacity`: keeps a worker from holding runs for which it has no thread or process."""
+"""`Capacity`, which keeps a worker from holding runs for which it has no thread or process.
+
+Sync steps execute in the *pool* of threads or of processes, and a pool may have fewer *slots* than the worker has runs.
+A run that queues for a slot here could have executed on another worker. So `Claimer` asks `fits` before each claim, and
+a periodic check releases runs that have waited too long.
+
+A task has a single step, so its pool is known in advance (`Workflow._pool`). The pool of any other workflow shows only
+when its runs have to wait; the workflow is then called *crowded*.
+
+*Room* is measured in time: each slot can be booked with `_AHEAD_US` of expected work. A slow or unknown task books a
+whole slot, and 25 tasks of 10 ms share one. If that guess is too low, runs wait here until the check releases them.
+"""
 
 from __future__ import annotations
 
@@ -17,18 +28,22 @@ from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS
 from osprotocol.workflow import Workflow, known_workflows
 
 _AHEAD_US = 250_000
-"""A slot is fully booked with this much work. Quick tasks share one, so that many are claimed in one commit."""
+"""The expected work that fills one slot. Quick tasks share a slot, so that many are claimed in one commit."""
 _FEW_SLOTS = 2
-"""With so few, commits on the event loop would cost each task a sync of its own."""
+"""In a pool up to this size, commits on the event loop would cost each task a disk sync of its own."""
 _PATIENCE_S = 0.5
-"""A run that has waited this long for a slot, or at most twice as long, may be released."""
+"""The interval of the check. A run may be released once it has waited for a slot during a whole interval."""
 
 Room = dict[str | Slots, int]
-"""What can still be booked, in microseconds: for the tasks of a pool, or for a crowded workflow."""
+"""The microseconds of work that can still be booked: by pool for tasks, and by name for crowded workflows."""
 
 
 class SharedRoom(NamedTuple):
-    """Workflows whose runs fit whenever those of the `example` do: the tasks of a pool, or one crowded workflow."""
+    """Workflows that draw on the same room: all the tasks of a pool, or one crowded workflow.
+
+    Attributes:
+        example: any one of the workflows. If a run of this one fits, so does a run of each other one.
+    """
 
     example: str
     workflows: frozenset[str]
@@ -43,16 +58,18 @@ def _tasks_by_pool(workflows: Workflows) -> dict[str, SharedRoom]:
 
 
 class Capacity:
-    """Says which runs can begin. A task's pool is known; a workflow's shows when its runs have to wait for it.
+    """Decides whether the worker has a thread or process for another run.
 
     Args:
         on_room: called when more runs may fit.
-        is_in_the_way: whether a run that waits here could go to another worker, or keeps out other runs.
+        is_in_the_way: returns whether a run that waits here could execute on another worker, or keeps other runs out.
 
     Attributes:
-        scarce: by name, the pools that are smaller than the worker, or for which a step has had to wait.
-        crowded: the workflows whose runs were in the way, with the pool that they waited for.
-        workflow_by_run: of the runs that hold one of the worker's own slots.
+        scarce: the pools that have fewer slots than the worker's concurrency, or for which a step has had to wait, by
+            name. Other pools never restrict claims.
+        crowded: for each workflow whose waiting runs were in the way, the pool that they waited for.
+        workflow_by_run: the workflow of each run that holds one of the worker's concurrency slots, by run key.
+            `Claimer` maintains it.
     """
 
     def __init__(self, host: Host, on_room: Callable[[], None], is_in_the_way: Callable[[Attempt], bool]) -> None:
@@ -63,66 +80,90 @@ class Capacity:
         self.crowded: dict[str, Slots] = {}
         self.workflow_by_run: dict[int, str] = {}
         self._expected_us: dict[str, int] = {}
+        """The expected duration of each task, by name. A task without an entry books a whole slot."""
         self._tasks_by_pool = WorkflowCache(_tasks_by_pool)
         self._seen: set[Wait] = set()
+        """The first wait of each run that was waiting for a slot at the last check."""
         self._is_checking = False
+        """Whether a check is scheduled."""
 
     def watch(self, concurrency: int) -> None:
-        """Follow the worker's pools."""
+        """Subscribe to the worker's pools, and mark those with fewer slots than `concurrency` as scarce."""
         for name, slots in (("threads", self._host.threads.slots), ("processes", self._host.processes.slots)):
             slots.watch(partial(self._on_wait, name, slots), self._on_step_end if slots.size < concurrency else None)
             if slots.size < concurrency:
                 self.scarce[name] = slots
 
     def may_lack_room(self, workflow: Workflow[..., Any]) -> bool:
-        """Return False if a run of the workflow surely fits, which is quicker than `fits`. From any thread."""
+        """Return False if a run of the workflow surely fits. This is quicker than `fits`, and safe from any thread."""
         return bool(self.crowded) or workflow._pool in self.scarce
 
     def limited_workflows(self) -> list[SharedRoom]:
-        """Return the workflows whose runs need a scarce pool. From any thread."""
+        """Return the groups of workflows whose runs need a scarce pool. Safe from any thread."""
         tasks = [group for pool, group in self._tasks_by_pool.get().items() if pool in self.scarce]
         return tasks + [SharedRoom(name, frozenset([name])) for name in list(self.crowded)]
 
     def fits(self, name: str, room: Room, *, books: bool = False) -> bool:
-        """Return whether a run of a workflow can begin. `room` is empty at first. From any thread."""
-        known = known_workflows()
-        pool = known[name]._pool if name in known else None
+        """Return whether there is room for another run of a workflow. Safe from any thread.
+
+        Args:
+            name: the name of the workflow.
+            room: the room that earlier calls have left. Pass an empty dict at first; it is filled on demand.
+            books: whether to subtract the run from `room` if it fits.
+        """
+        workflows = known_workflows()
+        pool = workflows[name]._pool if name in workflows else None
         slots = self.crowded.get(name) or self.scarce.get(pool)
         if slots is None:
             return True
-        key = slots if pool else name
-        if key not in room and pool:
-            tasks = [one for one in list(self.workflow_by_run.values()) if one in known and known[one]._pool == pool]
-            others = max(0, self._held_by_workflows(slots) - 1)  # one task may wait, or a long map would starve all
-            room[key] = (slots.size - others) * _AHEAD_US - sum(self._expected_us.get(one, _AHEAD_US) for one in tasks)
-        elif key not in room:
-            is_waiting = any(one.workflow.name == name for one in slots.waits_by_run())
-            room[key] = 0 if is_waiting else max(slots.free, 1) * _AHEAD_US
-        if room[key] <= 0:
+        room_key = slots if pool else name
+        if room_key not in room and pool:
+            running_tasks = [
+                task_name
+                for task_name in list(self.workflow_by_run.values())
+                if task_name in workflows and workflows[task_name]._pool == pool
+            ]
+            # One slot that workflows hold still counts as room, so that one task may wait. Otherwise a long map, which
+            # keeps all slots busy, would starve every task.
+            workflow_slots = max(0, self._held_by_workflows(slots) - 1)
+            room[room_key] = (slots.size - workflow_slots) * _AHEAD_US - sum(
+                self._expected_us.get(task_name, _AHEAD_US) for task_name in running_tasks
+            )
+        elif room_key not in room:
+            # A crowded workflow may have one waiting run, which keeps its turn in the pool.
+            is_waiting = any(claim.workflow.name == name for claim in slots.waits_by_run())
+            room[room_key] = 0 if is_waiting else max(slots.free, 1) * _AHEAD_US
+        if room[room_key] <= 0:
             return False
-        room[key] -= self._expected_us.get(name, _AHEAD_US) if books else 0
+        room[room_key] -= self._expected_us.get(name, _AHEAD_US) if books else 0
         return True
 
     def expect_slow_tasks(self) -> bool:
-        """Let each task book a whole slot again. Return whether that is a change."""
+        """Forget the expected durations, so that each task books a whole slot. Return whether there were any."""
         expected, self._expected_us = self._expected_us, {}
         return bool(expected)
 
     def _held_by_workflows(self, slots: Slots) -> int:
+        """Return how many slots of a pool are held by steps of workflows that are not tasks."""
         return sum(step.slots is slots and not step.run.workflow._pool for step in list(self._host.running.steps))
 
     def _on_step_end(self, claim: Claim, started_at: int) -> None:
-        """Expect a slow task at once, but quick ones only after several."""
+        """Update a task's expected duration, or, after a workflow's step, report that there may be room.
+
+        The estimate rises at once after a slow execution, but falls by at most an eighth after a quick one.
+        """
         if claim.workflow._pool:
             name, took_us = claim.workflow.name, self._host.clock.now() - started_at
             self._expected_us[name] = min(_AHEAD_US, max(took_us, self._expected_us.get(name, _AHEAD_US) * 7 // 8, 1))
             slots = self.scarce.get(claim.workflow._pool)
             if slots is not None and slots.size <= _FEW_SLOTS and not slots.free:
-                self._host.writer.expect_large()  # commit off the loop, where the next task is about to begin
+                # Commit on a thread, because the next task is about to begin on the event loop.
+                self._host.writer.expect_large()
         else:
             self._on_room()
 
     def _on_wait(self, name: str, slots: Slots) -> None:
+        """Mark a pool as scarce, because a step has begun to wait for it."""
         self.scarce[name] = slots
         slots.watch(slots.on_wait, self._on_step_end)
         self._check_later()
@@ -133,32 +174,38 @@ class Capacity:
             self._host.loop.call_later(_PATIENCE_S, self._check, context=Context())
 
     def _check(self) -> None:
-        """Release the runs that have waited since the last check. One of each workflow stays, to get its turn."""
+        """Release the runs that have waited for a slot since the last check, and update `crowded`.
+
+        The first such run of each workflow stays, so that the workflow gets its turn in the pool. A task needs no turn
+        if only tasks use its pool.
+        """
         self._is_checking = False
         self.crowded = {name: slots for name, slots in self.crowded.items() if not slots.free}
-        seen, self._seen = self._seen, set()
+        earlier_waits, self._seen = self._seen, set()
         for slots in self.scarce.values():
-            staying, has_only_tasks = set[str](), not self._held_by_workflows(slots)
+            workflows_with_waiter, has_only_tasks = set[str](), not self._held_by_workflows(slots)
             for claim, waits in slots.waits_by_run().items():
                 self._seen.add(waits[0])
-                if waits[0] not in seen or claim.is_over:  # branches may outlast code that has failed
+                if waits[0] not in earlier_waits or claim.is_over:  # Branches may outlast code that has failed.
                     continue
                 attempt, name, pool = self._host.attempts[claim.key], claim.workflow.name, claim.workflow._pool
                 if pool:
+                    # A task has had to wait, so the estimates were too low.
                     self._expected_us.clear()
+                # The first condition means that every busy branch of the run is waiting for a slot.
                 if attempt.scheduler.busy == len(waits) and self._is_in_the_way(attempt):
                     if not pool:
                         self.crowded[name] = slots
-                    if (name in staying or (pool and has_only_tasks)) and _can_move(attempt):
+                    if (name in workflows_with_waiter or (pool and has_only_tasks)) and _can_move(attempt):
                         attempt.eviction.park_now(keeps_place=True)
-                    staying.add(name)
+                    workflows_with_waiter.add(name)
         if self._seen or self.crowded:
             self._check_later()
         self._on_room()
 
 
 def _can_move(attempt: Attempt) -> bool:
-    """Return whether a run that waits for a slot does nothing else, and is quick to replay."""
+    """Return whether a run that waits for a slot can go to another worker: it does nothing else and replays quickly."""
     if attempt.eviction.is_ending or attempt.pending_work.has_work_besides_slots:
         return False
     state = attempt.claim.state

@@ -1,4 +1,20 @@
-"""`Claimer`: chooses and claims the ready runs that a worker executes."""
+"""`Claimer`, which chooses the ready runs that a worker executes and claims them.
+
+A run is claimed in one of three ways. A run that this process starts can be created with its claim
+(`claim_for_new_run`). A run that a transaction of this process makes ready is claimed in that transaction
+(`claim_newly_ready`). All other runs are found by a *search* of the database (`claim_more`), which covers the worker's
+*lanes*: its workflows, and the queues that starts have chosen.
+
+A claim needs three things:
+
+- A *slot*: one of the worker's `concurrency` places for executing runs.
+- *Room*: a thread or process for the run's steps, if those are scarce. See `Capacity`.
+- *Credit*: the worker's share of the runs that other workers could also execute. See `FairShare`.
+
+A *crash suspect* is a run that was executing when a worker died; `CrashSuspects` restarts those gradually. Methods that
+take a transaction may run on the writer's thread, and may be repeated if the commit is retried. So `free_slots` and the
+credit change only after the commit, in `on_started`, and until then a transaction subtracts its own claims.
+"""
 
 from __future__ import annotations
 
@@ -37,16 +53,18 @@ from osprotocol.workflow import Workflow, known_workflows
 
 _RETRY_S = 0.2
 _WORTH_A_COMMIT = 50
+"""On a database server, the limit on the runs of one search is at least this. Smaller batches are not worth a commit of
+their own."""
 _OUTPACED_AFTER = 2
-"""So many announcements in a row without a run for this worker show that others take the runs first."""
+"""After this many announcements of ready runs in a row without a claim here, other workers are evidently faster."""
 
 
 class _Remaining(NamedTuple):
-    """What remains after the runs of one search were claimed.
+    """What remains to be done after the runs of one search were claimed.
 
     Attributes:
-        has_more: this worker should search again as soon as it has a free slot.
-        has_left: it has left runs to other workers, for lack of credit.
+        has_more: the worker should search again as soon as it has a free slot.
+        has_left: the worker has left runs or lanes to other workers, because it lacked credit.
     """
 
     has_more: bool = False
@@ -54,63 +72,70 @@ class _Remaining(NamedTuple):
 
 
 def _short_journal(transaction: Transaction, run: RunState) -> list[Event]:
-    """Return a run's validated journal; nothing if it is so long that it must be read outside of the commit."""
+    """Return a run's validated journal, or an empty list if it is so long that it must be read after the commit."""
     if run.event - run.chapter >= SHORT_JOURNAL_EVENTS:
         return []
     events = transaction.journal(run.key)
     if "run.retrying" in [event.type for event in events]:
-        read_journal(events)  # validates it: only a retry's list of forgotten steps can be inconsistent
+        # Parsing raises if the journal is inconsistent, which only a retry's list of forgotten steps can make it.
+        read_journal(events)
     return events
 
 
 def _requeue_if_limited(transaction: Transaction, key: int, workflow: Workflow[..., Any] | None) -> bool:
-    """Send a run back to its queue if the deployed limit or a rate keeps it from beginning. Return whether one does."""
+    """Send a run back to its limit's queue if a changed limit or a rate requires it. Return whether that happened."""
     if workflow is not None and deployed_limits.requeue(transaction, workflow, key):
         return True
     return admission.requeue_if_over_rate(transaction, key)
 
 
 def _is_other_version(run: RunState, workflow: Workflow[..., Any] | None) -> bool:
+    """Return whether a run has a version, and this process defines its workflow with a different one."""
     return workflow is not None and run.version not in (None, workflow.version)
 
 
 def _record_claim(
     transaction: Transaction, owner: int, run: RunState, workflow: Workflow[..., Any] | None, events: list[Event]
 ) -> Decision:
-    """Give a run its new owner, and log it if that moves the run to another version. `events` are its journal."""
+    """Apply the claim, and note in the run's log if the run moves to another version. `events` are its journal."""
     if workflow is None:
         return transaction.apply(run.key, c.Claim(owner))
     decision = transaction.apply(
         run.key, c.Claim(owner, workflow.code, workflow._source_version, workflow.options.timeout)
     )
-    may_move_back = workflow.version and run.epoch  # an earlier claim may have been by another version
+    # Even if the run started with this version, an earlier claim may have moved it to another.
+    may_move_back = workflow.version and run.epoch
     if may_move_back or _is_other_version(run, workflow):
         new_code.log_move(transaction, decision.state, workflow.version, events)
     return decision
 
 
 def _workflow_and_expiry(transaction: Transaction, key: int) -> tuple[str, int | None]:
+    """Return the name of a run's workflow and the run's expiry, or placeholders if its row is damaged."""
     try:
         return (state := transaction.state(key)).workflow, state.expires_at
     except Exception as error:
         if transaction.fails_whole_batch(error):
             raise
-        return "", None  # `claim` quarantines a damaged run
+        return "", None  # `claim` quarantines a damaged run.
 
 
 class Claimer:
-    """Claims runs for a worker: in the transaction that makes them ready, or by one search over all its workflows.
+    """Claims runs for a worker, in the transaction that makes them ready or by searching the database.
 
     Attributes:
-        free_slots: the worker's free concurrency slots.
-        selected: the workflows that it claims, with the child runs that they start; None for all of its queues.
-        rotation: lets its queues take turns; None to claim the oldest runs of all queues.
-        unusable: runs that are too damaged to be executed or stopped.
-        on_evicted: called on the event loop when a claim finds that this worker was evicted.
-        pauses: the queues and workflows whose runs it leaves alone.
+        free_slots: the worker's free concurrency slots. It can be negative, because a lingering run continues even if
+            no slot is free.
+        selected: the only workflows to claim, together with the descendants of their runs; None for all workflows of
+            the worker's queues.
+        rotation: lets the worker's queues take turns; None to claim the oldest runs of all queues.
+        unusable: the keys of runs that are too damaged even to be quarantined. Searches skip them.
+        on_evicted: called on the event loop when a transaction finds that this worker was evicted.
+        pauses: the paused queues and workflows, whose runs are not claimed.
         on_pauses_changed: called on the event loop when `pauses` was replaced.
-        backlog: there may be ready runs that it has not seen.
-        other_codes: its workflows for which other workers have other code, each with that code.
+        backlog: whether there may be ready runs that no search has seen.
+        other_codes: a pair of workflow name and source version for each workflow of this process that another worker
+            has with different code.
     """
 
     def __init__(self, host: Host, warm: WarmRuns, concurrency: int) -> None:
@@ -119,7 +144,8 @@ class Claimer:
         self._writer = host.writer
         self._warm = warm
         self.free_slots = concurrency
-        # One half of the slots executes while the server commits the other.
+        # With a database server, a search fills only half of the slots, so that one half executes while the server
+        # commits the other.
         self._most_at_once = ALL_ROWS if host.store.is_local else max(concurrency // 2, _WORTH_A_COMMIT)
         self.selected: frozenset[str] | None = None
         self.rotation: QueueRotation | None = None
@@ -127,49 +153,66 @@ class Claimer:
         self.on_evicted: Callable[[], None] = lambda: None
         self.pauses = Pauses()
         self.on_pauses_changed: Callable[[], None] = lambda: None
-        self._worker_rows: list[tuple[Any, ...]] = []  # of ``living_workers``, read once in a transaction
+        self._worker_rows: list[tuple[Any, ...]] = []
+        """The rows of ``living_workers``, cached for the transaction `_worker_rows_read_in`."""
         self._worker_rows_read_in: Transaction | None = None
         self.backlog = False
         self.other_codes: set[tuple[str, str]] = set()
         self._is_searching = False
+        """Whether a search is queued or being committed. There is at most one at a time."""
         self._suspects = CrashSuspects(host.loop, self.on_ready)
         self._share = FairShare(host.loop, self._search_again)
         self.capacity = Capacity(host, self._on_room, self._is_in_the_way)
-        self._room: Room = {}  # what is left after the bookings of one transaction
+        self._room: Room = {}
+        """The room that is left after the bookings of the transaction `_room_booked_in`."""
         self._room_booked_in: Transaction | None = None
         self._without_room: Collection[SharedRoom] = ()
+        """The workflows that the last search skipped because they had no thread or process."""
         self._portion = self._most_at_once
+        """The limit on the runs of the next search. It shrinks when runs were found that had no room."""
         self._lanes = WorkflowCache(lambda workflows: Lanes.of_queues(workflows, host.queues))
         self._held = WorkflowCache(lambda workflows: held_workflows(workflows, self.pauses))
+        """The workflows that are paused, or whose declared queue is paused."""
         self._predicted: RunState | None = None
+        """The run that the queued search is expected to find; see `on_announced`."""
         self._announcements_since_claim = 0
         self._last_claimed = 0
+        """How many runs the last commit claimed."""
 
     # ------------------------------------------------------------ on the event loop
 
     def on_joined(self) -> None:
-        """Claim the backlog, now that the worker is registered."""
+        """Claim the runs that are already ready, regardless of credit, after a registration or a change of pauses."""
         self._share.take_backlog()
         self._search_again()
 
     def on_peers_changed(self, peers: list[Peer]) -> None:
-        """Share the work with these workers from now on. Runs that were left to others become claimable again."""
+        """Share the work with these other workers from now on. Runs that were left to others can be claimed again."""
         self._host.left.clear()
-        theirs = {(name, one.source_version) for peer in peers for name, one in known_in(peer.accepts).items()}
-        known = known_workflows()
+        peer_versions = {
+            (name, definition.source_version) for peer in peers for name, definition in known_in(peer.accepts).items()
+        }
+        workflows = known_workflows()
         self.other_codes = {
-            (name, code) for name, code in theirs if name in known and known[name]._source_version != code
+            (name, source_version)
+            for name, source_version in peer_versions
+            if name in workflows and workflows[name]._source_version != source_version
         }
         self._share.set_peers(peers, self.selected, self._host.queues or ())
         self.on_ready()
 
     def on_ready(self, runs: int = 1) -> None:
-        """Note that about `runs` runs may be ready, and claim them as soon as slots are free."""
+        """Note that about `runs` runs may have become ready, and search for them as soon as a slot is free."""
         self._share.grant(runs, is_drained=self._is_drained)
         self._search_again()
 
     def on_announced(self, runs: int, predicted: RunState | None) -> None:
-        """As `on_ready`, for the runs of other processes. One that is `predicted` may need no search."""
+        """Call `on_ready` for runs that another process has announced as ready.
+
+        `predicted` is the store's guess at the state of a single new run, or None. If that run is probably the only
+        ready one, the next search claims it without reading it, which saves a round trip. After a wrong guess, the
+        store retries the transaction, and the search is made as usual.
+        """
         is_only_ready_run = self._is_drained and not self._share.is_waiting
         is_likely_ours = is_only_ready_run and not self.is_outpaced
         self._announcements_since_claim += 1
@@ -179,11 +222,11 @@ class Claimer:
 
     @property
     def is_outpaced(self) -> bool:
-        """Whether other workers have been taking the ready runs before this one. From any thread."""
+        """Whether other workers keep claiming the ready runs before this one can. Safe to read from any thread."""
         return self._announcements_since_claim >= _OUTPACED_AFTER and bool(self._share.costs)
 
     def reread_pauses(self) -> None:
-        """Read the pauses in the next commit."""
+        """Make the next commit read the pauses and the worker's status again."""
         if self._host.accepts:
             self._writer.put_quietly(lambda _: self._store.worker_status_check.request())
 
@@ -192,7 +235,7 @@ class Claimer:
         self.claim_more()
 
     def _on_room(self) -> None:
-        """Search again if a workflow fits that the last search has left out."""
+        """Search again if there is now room for a workflow that the last search skipped."""
         if self.backlog or self._is_searching:
             return
         room: Room = {}
@@ -200,27 +243,36 @@ class Claimer:
             self._search_again()
 
     def _is_in_the_way(self, attempt: Attempt) -> bool:
+        """Return whether a run that waits for a thread or process keeps other runs out, or could execute elsewhere."""
         if self.rotation is not None and attempt.claim.workflow._pool:
-            return True  # a task that was claimed ahead has booked the turn of another queue
+            return True  # A task that was claimed in advance has taken the turn of another queue.
         return self.free_slots <= 0 or (attempt.claim.state.queue or attempt.claim.state.workflow) in self._share.costs
 
     @property
     def _is_drained(self) -> bool:
+        """Whether this worker knows of no ready run that it has yet to search for."""
         return not (self.backlog or self._is_searching or self._without_room)
 
-    def on_commit(self, group: CommitBatch) -> None:
-        """Count the runs that this process made ready, including those that it claimed in the same commit."""
-        self._last_claimed = len(group.claimed)
-        if self.other_codes and (parked := [key for key, change in group.changes.items() if change.state.is_parked]):
-            self._writer.put_quietly(partial(new_code.wake_parked, keys=parked))
+    def on_commit(self, batch: CommitBatch) -> None:
+        """Grant credit for the runs that a commit of this process made ready, including those that it also claimed.
+
+        If other workers have different code, this also wakes the newly parked runs that have unread messages, which
+        that code may be able to read.
+        """
+        self._last_claimed = len(batch.claimed)
+        if self.other_codes and (
+            parked_keys := [key for key, change in batch.changes.items() if change.state.is_parked]
+        ):
+            self._writer.put_quietly(partial(new_code.wake_parked, keys=parked_keys))
         if self._share.costs:
-            ready = sum(change.state.ready_at is not None for change in group.changes.values())
-            ready += sum(len(group.changes[state.key].events) > 1 for state, _ in group.claimed)
-            if ready:
-                self._share.grant(ready, is_drained=self._is_drained)
+            ready_count = sum(change.state.ready_at is not None for change in batch.changes.values())
+            # A claimed run with events besides its claim became ready in this same commit.
+            ready_count += sum(len(batch.changes[state.key].events) > 1 for state, _ in batch.claimed)
+            if ready_count:
+                self._share.grant(ready_count, is_drained=self._is_drained)
 
     def on_started(self, state: RunState, *, has_waited: bool = False) -> None:
-        """Give a slot to a claimed run that starts executing, or that `has_waited` in memory and continues."""
+        """Take a slot for a newly claimed run, or for a lingering run that `has_waited` and now continues."""
         self.free_slots -= 1
         self.capacity.workflow_by_run[state.key] = state.workflow
         if has_waited:
@@ -232,7 +284,10 @@ class Claimer:
             self._share.pay(state.key, state.queue or state.workflow)
 
     def on_stopped(self, key: int, *, has_slot: bool = True) -> None:
-        """Account for a run that ended or is only waiting, and claim another for its slot."""
+        """Free the slot and refund the credit of a run that has ended or is only waiting, and claim another run.
+
+        `has_slot` is False for a run that was lingering, and so has freed its slot already.
+        """
         self.free_slots += has_slot
         self._suspects.on_stopped(key)
         if key in self.capacity.workflow_by_run:
@@ -245,21 +300,22 @@ class Claimer:
             self.claim_more()
 
     def claim_more(self) -> None:
-        """Search the database for ready runs, if there may be some and a slot is free."""
+        """Queue a search for ready runs, if there may be some, a slot is free, and no search is under way."""
         host = self._host
         if self.backlog and not self._is_searching and host.accepts and self._free_slots_in(None) > 0:
             self._is_searching, self.backlog = True, False
             self._writer.put(FunctionOperation(self._claim_ready, self._claimed_ready))
 
     def _claimed_ready(self, operation: Operation) -> None:
+        """Handle the outcome of a search: retry it, search again, or give other workers time to take their share."""
         self._is_searching = False
         self._predicted = None
         if operation.error is not None:
             self.backlog = True
             self._host.loop.call_later(_RETRY_S, self.claim_more)
             return
-        has_more, has_left = operation.result
-        if has_left:
+        has_more, has_deferred = operation.result
+        if has_deferred:
             self._share.wait(self._store.lag_s)
         elif not has_more:
             self._share.stop_waiting()
@@ -267,19 +323,22 @@ class Claimer:
         self.backlog = self.backlog or has_more
         self.claim_more()
         if self._without_room:
-            self._host.loop.call_soon(self._on_room)  # once the claimed runs count
+            self._host.loop.call_soon(self._on_room)  # Deferred until `on_started` has counted the claimed runs.
 
     def _give_way_to_starts(self) -> None:
-        """Make fewer and larger commits while this worker keeps up with processes that compete for SQLite's lock."""
+        """Delay the next commit if this worker has no backlog and other processes are competing for SQLite's lock.
+
+        The processes that start runs then get the lock, and this worker makes fewer and larger commits.
+        """
         is_stream = self._last_claimed > 1
         if is_stream and self._store.is_contended:
             self._writer.give_way()
-            self.backlog = True  # the search that follows also reads what was committed meanwhile
+            self.backlog = True  # The search that follows also reads what was committed in the meantime.
 
     # ------------------------------------------------------------ in a transaction
 
     def claim_for_new_run(self, transaction: Transaction, start: c.Start) -> c.Claim | None:
-        """Return the claim with which a new run can begin here at once; None if it cannot."""
+        """Return the claim to commit together with a run's start; None if the run cannot begin here at once."""
         host = self._host
         workflow = known_workflows().get(start.workflow)
         if workflow is None or not host.accepts or host.key is None:
@@ -293,21 +352,27 @@ class Claimer:
         if not self._is_registered(transaction):
             return None
         may_be_held = self.pauses or start.expires_at
+        # The run does not exist yet, so `decide` computes the state that it would have.
         if may_be_held and self._hold_on(transaction, decide(None, start, transaction.now).state):
             return None
         return c.Claim(host.key, workflow.code, workflow._source_version)
 
     def _serves(self, workflow: str, queue: str) -> bool:
+        """Return whether this worker serves a queue, and has not excluded a workflow through `selected`."""
         serves_queue = self._host.queues is None or queue in self._host.queues
         return serves_queue and (self.selected is None or workflow in self.selected)
 
     def is_paused(self, run: RunState, load: Load) -> bool:
-        """Return whether the queue or workflow of a run or of an ancestor is paused. From any thread."""
+        """Return whether the queue or workflow of a run, or of an ancestor, is paused. Safe from any thread."""
         paused = self.pauses.find_paused(run, load, lambda name: getattr(known_workflows().get(name), "queue", None))
         return paused is not None
 
     def _hold_on(self, transaction: Transaction, run: RunState) -> Hold | None:
-        """Return why a run that is ready may not be claimed. Timeouts and `before_cancel` need a worker."""
+        """Return why a ready run must not be claimed; None if it may be.
+
+        Only a worker can fail a run for its timeout or call ``before_cancel``. So a run that needs either is held by
+        nothing but a paused queue or workflow.
+        """
         is_paused = self.is_paused(run, transaction.state_if_any)
         hold = hold_on(run, transaction.now if run.started_at is None else None, is_queue_paused=is_paused)
         needs_worker = hold == "timeout" or run.cancel == "asked"
@@ -316,7 +381,11 @@ class Claimer:
         return hold
 
     def claim_newly_ready(self, transaction: Transaction) -> None:
-        """Claim the runs that this transaction made ready, which saves a second commit and a poll."""
+        """Claim the runs that this transaction has made ready, which saves a search and a second commit.
+
+        The store calls this just before each commit of a worker. It also admits the runs that wait for a limit, since
+        those become ready too.
+        """
         host = self._host
         self._claim_rated(transaction)
         overflow.admit_queued_runs(transaction)
@@ -328,33 +397,33 @@ class Claimer:
             self._claim_share_of(transaction, ready)
 
     def _prefetch(self, transaction: Transaction, ready: list[RunState]) -> None:
-        """Read at once what the claims of several runs will need."""
+        """Read in advance what the claims of several runs will need, so that they share their round trips."""
         if len(ready) > 1:
-            likely = ready[: max(0, self._free_slots_in(transaction))]
-            admission.prefetch_for_claims(transaction, likely)
-            transaction.preload_journals(likely)
+            likely_claimed = ready[: max(0, self._free_slots_in(transaction))]
+            admission.prefetch_for_claims(transaction, likely_claimed)
+            transaction.preload_journals(likely_claimed)
 
     def _claim_share_of(self, transaction: Transaction, ready: list[RunState]) -> None:
-        """Claim those of the newly ready runs for which this worker has the code, the credit and the room."""
-        credit: float = len(ready)  # what `on_commit` will grant for them
+        """Claim each newly ready run for which this worker has the code, the credit and the room."""
+        credit: float = len(ready)  # This anticipates the credit that `on_commit` will grant for these runs.
         if self._share.costs:
             credit += self._credit_in(transaction, is_drained=self._is_drained)
-        known = known_workflows()
+        workflows = known_workflows()
         for run in ready:
-            workflow = known.get(run.workflow)
+            workflow = workflows.get(run.workflow)
             if workflow is None or not self._may_execute(transaction, run, workflow):
                 continue
             if run.deaths:
-                continue  # a search claims crash suspects, a few at a time
+                continue  # Only a search claims crash suspects, a few at a time.
             cost = self._cost_of(run)
             is_affordable = credit > 0 or not cost
             if is_affordable and self._book_room(transaction, run, workflow):
-                if transaction.state(run.key).ready_at is not None:  # claiming another run may have changed it
+                if transaction.state(run.key).ready_at is not None:  # Claiming another run may have changed this one.
                     self.claim(transaction, run.key)
                 credit -= cost
 
     def _may_execute(self, transaction: Transaction, run: RunState, workflow: Workflow[..., Any]) -> bool:
-        """Return whether a newly ready run is for this worker, and nothing holds it."""
+        """Return whether this worker is responsible for a newly ready run, and nothing holds the run."""
         is_left_to_others = self._host.left.get(run.key) == run.event
         if is_left_to_others or run.format > NEWEST_FORMAT:
             return False
@@ -362,7 +431,9 @@ class Claimer:
             return False
         may_be_held = self.pauses or run.expires_at
         if may_be_held and self._hold_on(transaction, run):
-            return False  # a timer cancels it if it has expired: this transaction could no longer pass on its slot
+            # An expired run is left for a timer to cancel. Admission is over for this transaction, so it could no
+            # longer pass the run's slot under a limit on to the next run.
+            return False
         return self.selected is None or is_selected(run, self.selected, transaction.state_if_any)
 
     def _book_room(self, transaction: Transaction, run: RunState, workflow: Workflow[..., Any]) -> bool:
@@ -374,17 +445,24 @@ class Claimer:
         return True
 
     def _claim_rated(self, transaction: Transaction) -> None:
-        """Claim the rate-limited runs that `_claim_ready` chose, before younger runs are admitted."""
+        """Claim the rate-limited runs that a search has chosen, before younger runs are admitted.
+
+        `_take` postpones these claims to the end of the transaction, when all the queues of limits that the commit
+        touches are known and can be locked in a fixed order.
+        """
         keys, transaction.rated_claims = transaction.rated_claims, []
         if keys:
-            lines = (transaction.state(key).line for key in keys)
-            admission.lock_all(transaction, [*transaction.changed_queues, *filter(None, lines)])
+            limit_queues = (transaction.state(key).line for key in keys)
+            admission.lock_all(transaction, [*transaction.changed_queues, *filter(None, limit_queues)])
             admission.prefetch_for_claims(transaction, map(transaction.state, keys))
         for key in keys:
             self.claim(transaction, key)
 
     def _is_registered(self, transaction: Transaction) -> bool:
-        """Return whether this worker has not been evicted. Read, with the pauses, after other processes' commits."""
+        """Return whether this worker is still registered, and has not been evicted.
+
+        The worker's status is read only if the store says that it may have changed. The same query refreshes `pauses`.
+        """
         host = self._host
         if self._store.worker_status_check.is_due:
             [(status, pauses)] = transaction.rows("worker_status_and_pauses", host.key)
@@ -399,18 +477,26 @@ class Claimer:
         return True
 
     def _free_slots_in(self, transaction: Transaction | None) -> int:
-        """Return how many more runs can be claimed. A transaction's claims take their slots only once committed."""
+        """Return how many more runs can be claimed, beyond those that a transaction has claimed so far.
+
+        The result is 0 while the worker's thread pool is exhausted.
+        """
         claimed = 0 if transaction is None else len(transaction.claimed) + len(transaction.rated_claims)
         return 0 if self._host.threads.is_exhausted else self.free_slots - claimed
 
     def _fits(
         self, transaction: Transaction, workflow: str, expires_at: int | None = None, *, books: bool = True
     ) -> bool:
-        """Return whether a run has a thread or process, beside those that the transaction has booked."""
+        """Return whether there is a thread or process for a run, after the bookings of this transaction.
+
+        With `books`, a run that fits is booked too.
+        """
         if self._room_booked_in is not transaction:
             self._room = {}
             self._room_booked_in = transaction
-        if expires_at and self.capacity.expect_slow_tasks():  # it could expire here while another worker has room
+        # A run with an expiry must not queue behind quick tasks here while another worker has room. So each task counts
+        # as a whole thread or process again, and this transaction's claims are booked anew.
+        if expires_at and self.capacity.expect_slow_tasks():
             self._room = {}
             for state, _ in transaction.claimed:
                 self.capacity.fits(state.workflow, self._room, books=True)
@@ -427,22 +513,26 @@ class Claimer:
         return self._share.credit(is_drained=is_drained) - spent
 
     def _claim_ready(self, transaction: Transaction) -> _Remaining:
-        """Fill the free slots with the ready runs."""
-        predicted, self._predicted = self._predicted, None  # a second try searches
+        """Fill the free slots with ready runs. This is the operation that `claim_more` queues."""
+        # The prediction is used once, so that a retry of this transaction makes a real search.
+        predicted, self._predicted = self._predicted, None
         self._without_room = ()
         if not self._host.accepts or not self._is_registered(transaction):
             return _Remaining()
         slots = self._free_slots_in(transaction)
         if slots <= 0:
-            return _Remaining(has_more=True)  # the search is still to be done
+            return _Remaining(has_more=True)  # The search still has to be made.
 
         credit = self._credit_in(transaction)
-        if predicted is not None and (found := self._assume_found(transaction, predicted)) is not None:
-            return self._claim_found(transaction, found, credit, may_lack_room=True)
+        if predicted is not None and (assumed := self._assume_found(transaction, predicted)) is not None:
+            return self._claim_found(transaction, assumed, credit, may_lack_room=True)
         return self._search_and_claim(transaction, slots, credit)
 
     def _assume_found(self, transaction: Transaction, predicted: RunState) -> Ready | None:
-        """Return a predicted run as the result of a search; None if its claim could do more than give it an owner."""
+        """Return a predicted run as if a search had found it; None if a real search is needed.
+
+        The run is not read, so a prediction is usable only if the claim does nothing but set the owner.
+        """
         workflow = known_workflows().get(predicted.workflow)
         if workflow is None or workflow.options.limit is not None or _is_other_version(predicted, workflow):
             return None
@@ -450,7 +540,7 @@ class Claimer:
         if self.pauses or not self._serves(workflow.name, queue) or predicted.key in self._host.attempts:
             return None
         if current_tracer() is not None:
-            return None  # the claim would begin the run's trace, which needs its id
+            return None  # The claim would begin the run's trace, which needs the id, and a prediction has none.
         if not transaction.assume_ready(predicted):
             return None
         if self.rotation is not None:
@@ -458,85 +548,102 @@ class Claimer:
         return Ready([predicted.key], has_more=False, has_suspects=False, queues=[queue])
 
     def _search_and_claim(self, transaction: Transaction, slots: int, credit: float) -> _Remaining:
-        """Choose the lanes, search them, and claim the crash suspects and then the other runs."""
+        """Search the lanes that the credit allows, and claim first the crash suspects and then the other runs."""
         costs = self._share.costs
         served = self._lanes.get(self._host.queues)
         lanes = served if credit > 0 else served.only_free(costs)
-        has_left_lanes = lanes != served
+        has_deferred_lanes = lanes != served
         if not lanes.names:
-            return _Remaining(has_left=has_left_lanes)
-        limited = self.capacity.limited_workflows()
-        self._without_room = [group for group in limited if not self._fits(transaction, group.example, books=False)]
+            return _Remaining(has_left=has_deferred_lanes)
+        limited_groups = self.capacity.limited_workflows()
+        self._without_room = [
+            group for group in limited_groups if not self._fits(transaction, group.example, books=False)
+        ]
 
-        most = min(lanes.affordable_runs(slots, credit, costs), self._portion)
-        found = self._search(transaction, lanes, UNSUSPECTED, most)
-        has_claimed_suspects = found.has_suspects and self._claim_suspects(transaction, lanes)
-        remaining = self._claim_found(transaction, found, credit, may_lack_room=bool(limited))
-        return _Remaining(remaining.has_more or has_claimed_suspects, remaining.has_left or has_left_lanes)
+        limit = min(lanes.affordable_runs(slots, credit, costs), self._portion)
+        ready = self._search(transaction, lanes, UNSUSPECTED, limit)
+        has_claimed_suspects = ready.has_suspects and self._claim_suspects(transaction, lanes)
+        remaining = self._claim_found(transaction, ready, credit, may_lack_room=bool(limited_groups))
+        return _Remaining(remaining.has_more or has_claimed_suspects, remaining.has_left or has_deferred_lanes)
 
-    def _claim_found(self, transaction: Transaction, found: Ready, credit: float, *, may_lack_room: bool) -> _Remaining:
-        """Claim runs until one has no room, and size the next search by how far that went."""
+    def _claim_found(self, transaction: Transaction, ready: Ready, credit: float, *, may_lack_room: bool) -> _Remaining:
+        """Claim the runs of a search until slots or room run out, and adapt the limit of the next search."""
         self._portion = min(2 * self._portion, self._most_at_once)
-        has_left = False
-        for taken, key in enumerate(found.keys):
+        has_deferred = False
+        for index, key in enumerate(ready.keys):
             if self._free_slots_in(transaction) <= 0:
-                return _Remaining(has_more=True, has_left=has_left)
+                return _Remaining(has_more=True, has_left=has_deferred)
             if may_lack_room and not self._fits(transaction, *_workflow_and_expiry(transaction, key)):
-                self._portion = 2 * taken + 2  # a search loads and locks all that it finds
-                return _Remaining(has_more=True, has_left=has_left)
+                # A search loads and locks all that it finds, so the next one asks for about twice as many runs as this
+                # one could use.
+                self._portion = 2 * index + 2
+                return _Remaining(has_more=True, has_left=has_deferred)
             cost = self._take(transaction, key, credit)
             if cost is None:
-                has_left = True
+                has_deferred = True
                 continue
             credit -= cost
             if self.rotation is not None:
-                self.rotation.end_turn(found.queues[taken])
-        # Runs that other workers have locked are theirs to claim, or to report as ready again.
-        return _Remaining(has_more=found.has_more and bool(found.keys), has_left=has_left)
+                self.rotation.end_turn(ready.queues[index])
+        # If there are more ready runs but the search returned none, other workers have locked them. Those workers will
+        # claim them or announce them again, so there is no need to search again.
+        return _Remaining(has_more=ready.has_more and bool(ready.keys), has_left=has_deferred)
 
     def _claim_suspects(self, transaction: Transaction, lanes: Lanes) -> bool:
-        """Claim the crash suspects that may begin now. Returns whether there were any."""
-        found = 0
-        for deaths, most in self._suspects.slots_by_deaths().items():
-            slots = min(most, self._free_slots_in(transaction))
-            if slots > 0 and not (deaths is PRIME_SUSPECTS and found):
+        """Claim the crash suspects that may begin now, regardless of credit. Return whether any were found."""
+        suspect_count = 0
+        for deaths, limit in self._suspects.slots_by_deaths().items():
+            slots = min(limit, self._free_slots_in(transaction))
+            # A prime suspect must not start together with the suspects that were just claimed.
+            if slots > 0 and not (deaths is PRIME_SUSPECTS and suspect_count):
                 for key in self._search(transaction, lanes, deaths, slots).keys:
                     self._take(transaction, key, inf)
-                    found += 1
-        return found > 0
+                    suspect_count += 1
+        return suspect_count > 0
 
     def _take(self, transaction: Transaction, key: int, credit: float) -> int | None:
-        """Claim a run that a search found, and return its cost; None if it is left for lack of credit."""
+        """Claim a run that a search found, and return its cost; None if the run is left to others for lack of credit.
+
+        A rate-limited run is only noted here, and claimed by `_claim_rated`.
+        """
         try:
             run = transaction.state(key)
-            cost, is_rated = self._cost_of(run), run.line is not None and admission.is_rate_limited(run)
+            cost, is_rate_limited = self._cost_of(run), run.line is not None and admission.is_rate_limited(run)
         except Exception as error:
             if transaction.fails_whole_batch(error):
                 raise
-            cost, is_rated = 0, False  # `claim` quarantines a damaged run
+            cost, is_rate_limited = 0, False  # `claim` quarantines a damaged run.
         if cost and credit <= 0:
             return None
-        if is_rated:
+        if is_rate_limited:
             transaction.rated_claims.append(key)
         else:
             self.claim(transaction, key)
         return cost
 
-    def _search(self, transaction: Transaction, lanes: Lanes, deaths: range, most: int) -> Ready:
-        """Return the oldest ready runs in the lanes, except those without room, paused, left to others or damaged."""
+    def _search(self, transaction: Transaction, lanes: Lanes, deaths: range, limit: int) -> Ready:
+        """Return the oldest ready runs in the lanes whose number of worker crashes is in `deaths`.
+
+        Runs are skipped if they have no room, are paused, were left to other workers, or are `unusable`.
+        """
         for group in self._without_room:
             lanes = lanes.without_workflows(group.workflows)
         if self.pauses:
             lanes = lanes.only_unpaused(transaction, self.pauses, self._held.get(self.pauses.text))
         skipped = [*self._host.left.copy(), *self.unusable]
-        search = Search(lanes, self.selected, deaths, skipped, most)
+        search = Search(lanes, self.selected, deaths, skipped, limit)
         if self.rotation is None:
             return search.run(transaction)
         queues = self.rotation.begin_search([group.example for group in self._without_room])
         return search.run_in_turn(transaction, queues)
 
     def claim(self, transaction: Transaction, key: int) -> None:
-        """Claim a run: change its owner and epoch, and read its journal if that is short, in this transaction."""
+        """Claim a run in this transaction: set its owner and epoch, and read its journal if that is short.
+
+        On success, the run is added to `transaction.claimed`, and the worker starts its attempt after the commit. The
+        run is not claimed if something holds it, if another worker's code should get it, or if it must wait for a limit
+        again. A damaged run is quarantined.
+        """
         owner = self._host.key
         assert owner is not None
         try:
@@ -563,14 +670,14 @@ class Claimer:
         transaction.claimed.append((decision.state, [*events, *decision.events]))
 
     def _set_aside_if_held(self, transaction: Transaction, run: RunState) -> bool:
-        """Return whether something holds a ready run. If so, keep the next search from finding it again."""
+        """Return whether something holds a ready run. If so, keep the next search from finding the run again."""
         may_be_held = self.pauses or run.expires_at or run.open_requests
         if not may_be_held:
             return False
         match self._hold_on(transaction, run):
             case None:
                 return False
-            case "queue":  # that of an ancestor, which no search can tell
+            case "queue":  # An ancestor's queue is paused, which a search cannot see.
                 self._host.left[run.key] = run.event
             case "expiry":
                 transaction.apply(run.key, c.TimerDue())
@@ -593,13 +700,15 @@ class Claimer:
         if self._worker_rows_read_in is not transaction:
             self._worker_rows = transaction.rows("living_workers")
             self._worker_rows_read_in = transaction
-        found = definitions_elsewhere(self._worker_rows, self._host.key, run, transaction.state_if_any, transaction.now)
-        if not any(one.version == run.version for one in found):
+        definitions = definitions_elsewhere(
+            self._worker_rows, self._host.key, run, transaction.state_if_any, transaction.now
+        )
+        if not any(definition.version == run.version for definition in definitions):
             return False
         return run.version not in read_journal(transaction.journal(run.key)).mismatched_codes
 
     def quarantine(self, transaction: Transaction, key: int, problem: str) -> None:
-        """Quarantine a damaged run, or skip it from now on if even that fails. Other runs are not affected."""
+        """Hold a damaged run with an attention request. If even that fails, skip the run in all later searches."""
         try:
             self._open_attention(transaction, key, problem)
         except (OSProtocolError, ValueError, KeyError, TypeError) as error:
@@ -609,15 +718,17 @@ class Claimer:
                 logging.getLogger("osprotocol").error("cannot execute the run in row %d: %s (%s)", key, problem, error)
 
     def _open_attention(self, transaction: Transaction, key: int, problem: str) -> None:
+        """Open the attention request for a damaged run, or end the run if a person has answered it with a cancel."""
         prompt = (
             f"The journal of this run is damaged ({problem}), so the run was stopped, and no cleanup can run. "
             f"Cancel it, or restore a backup."
         )
         payload, state = encode({"reason": "damaged"}), transaction.state(key)
-        if state.cancel == "asked":  # no verdict is possible
+        if state.cancel == "asked":  # ``before_cancel`` cannot be called for this run, so the cancel goes ahead.
             transaction.apply(key, c.Cancel(state.cancel_by or "", state.cancel_reason, True, following=True))
-        asked = [] if state.cancel == "none" else transaction.requests(key)
-        if any(one.payload == payload and one.status == "cancelled" for one in asked):  # the cancel is the answer
+        requests = [] if state.cancel == "none" else transaction.requests(key)
+        # A cancel has closed the earlier request about the damage. No cleanup can run, so the run ends at once.
+        if any(request.payload == payload and request.status == "cancelled" for request in requests):
             transaction.apply(key, c.Cancel("damaged journal", graceful=False))
             transaction.keep()
             return

@@ -1,4 +1,9 @@
-"""Crash suspects: one of the runs that executed when a worker died may have killed it, so they restart gradually."""
+"""Restarts gradually the runs that were executing when a worker died.
+
+Any of these *crash suspects* may have killed the worker, for example by using up its memory. A run that is in too many
+crashes in a row (`RunState.deaths`) is held as poison. If all suspects restarted together, the innocent ones would
+crash again with the culprit, and be held too. `Claimer` asks `CrashSuspects` how many it may claim.
+"""
 
 from __future__ import annotations
 
@@ -8,15 +13,17 @@ from collections.abc import Callable
 from osprotocol._lifecycle.state import RunState
 
 UNSUSPECTED, SUSPECTS, PRIME_SUSPECTS = range(1), range(1, 2), range(2, 2**31)
-"""The number of worker crashes that a run was in."""
+"""The ranges of `RunState.deaths` for runs that were in no worker crash, in one, and in two or more."""
 _PROBATION_S = 1.0
+"""How long a suspect must execute without a crash to be cleared."""
 
 
 class CrashSuspects:
     """Limits how many crash suspects execute at once.
 
-    Runs that were in one crash start one at a time, and the limit doubles with each that survives its probation. Runs
-    that were in two execute strictly one at a time, so that none is held as poison for merely running beside the cause.
+    Runs that were in one crash start one at a time, and the limit doubles with each run that survives its probation.
+    Prime suspects, which were in two or more, execute strictly one at a time, so that no run is held as poison merely
+    for executing beside the cause.
 
     Args:
         on_slot: called when another suspect may start.
@@ -27,17 +34,19 @@ class CrashSuspects:
         self._on_slot = on_slot
         self._on_probation: set[int] = set()
         self._at_once = 1
+        """How many suspects may be on probation at once."""
         self._prime: int | None = None
+        """The key of the prime suspect that is executing, if any."""
 
     def slots_by_deaths(self) -> dict[range, int]:
-        """Return how many runs of each kind may start now. The two kinds never execute together."""
+        """Return how many suspects and prime suspects may start now. The caller must not start both kinds at once."""
         return {
             SUSPECTS: self._at_once - len(self._on_probation) if self._prime is None else 0,
             PRIME_SUSPECTS: 1 if self._prime is None and not self._on_probation else 0,
         }
 
     def on_started(self, state: RunState) -> None:
-        """Account for a claimed run that starts executing."""
+        """Put a claimed run on probation, or note that it is the executing prime suspect."""
         if state.deaths > 1:
             self._prime = state.key
         elif state.deaths:
@@ -45,7 +54,7 @@ class CrashSuspects:
             self._loop.call_later(_PROBATION_S, self._end_probation, state.key)
 
     def on_stopped(self, key: int) -> None:
-        """Clear a run that ended or is only waiting: it did not crash the worker."""
+        """Clear a run that has ended or is only waiting, since it did not crash the worker."""
         if key in self._on_probation or key == self._prime:
             self._on_probation.discard(key)
             self._prime = None if key == self._prime else self._prime

@@ -1,4 +1,8 @@
-"""`QueueRotation`: the order in which a worker's queues take turns, as those of a Celery worker do on Redis."""
+"""`QueueRotation`, which lets a worker's queues take turns, as those of a Celery worker do on Redis.
+
+Without it, a worker claims the oldest runs of all its queues, so a long backlog in one queue delays the others.
+`Claimer` calls `begin_search` before each search for ready runs, and `end_turn` for each run that it takes.
+"""
 
 from __future__ import annotations
 
@@ -8,25 +12,27 @@ from osprotocol.workflow import known_workflows
 
 
 class QueueRotation:
-    """Puts the queue first that was served longest ago, so the first run of an idle queue is next.
+    """Orders queues by how long ago they were served, so that the first run of an idle queue is next.
 
-    There is an order for each set of full pools. With only one, a queue's async runs would use up its turns while all
-    threads are busy, and its sync tasks would never get one.
+    There is a separate order for each set of full pools (threads, processes). With a single order, a queue's async runs
+    would use up its turns while all threads are busy, and its sync tasks would never get a turn.
     """
 
     def __init__(self, queues: Collection[str]) -> None:
         self._queues = sorted(queues)
         self._order_by_full_pools: dict[frozenset[str | None], list[str]] = {}
         self._order = self._queues.copy()
+        """The order of the current search. It is the same list as in `_order_by_full_pools`, so `end_turn` updates
+        both."""
 
-    def begin_search(self, without_room: Collection[str]) -> list[str]:
-        """Return the order of the queues for a search that leaves out these workflows."""
-        known = known_workflows()
-        full_pools = frozenset(known[name]._pool for name in without_room if name in known)
+    def begin_search(self, skipped_workflows: Collection[str]) -> list[str]:
+        """Return the order of the queues for a search that skips these workflows because their pools are full."""
+        workflows = known_workflows()
+        full_pools = frozenset(workflows[name]._pool for name in skipped_workflows if name in workflows)
         self._order = self._order_by_full_pools.setdefault(full_pools, self._queues.copy())
         return self._order.copy()
 
     def end_turn(self, queue: str) -> None:
-        """Move a queue to the back, because a run that the last search found in it was taken."""
+        """Move a queue to the back, because the worker took one of its runs in the current search."""
         self._order.remove(queue)
         self._order.append(queue)

@@ -1,4 +1,9 @@
-"""The search for ready runs: the lanes in which a worker looks, and the queries that find their oldest runs."""
+"""The search for ready runs: where a worker searches, and the queries that find the oldest runs there.
+
+The database indexes ready runs by *lane*. A run's lane is its workflow, together with the queue if its start chose one.
+A run whose start chose no queue is in the queue that its workflow declares, which only the workers' code knows.
+`Claimer` narrows its `Lanes` to those that it can use now, and then runs a `Search`.
+"""
 
 from __future__ import annotations
 
@@ -13,18 +18,18 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
 
-def held_workflows(known: Workflows, pauses: Pauses) -> frozenset[str]:
-    """Return the workflows that are paused, or whose declared queue is."""
-    return frozenset(name for name, workflow in known.items() if pauses.holding(name, workflow.queue))
+def held_workflows(workflows: Workflows, pauses: Pauses) -> frozenset[str]:
+    """Return the names of the workflows that are paused, or whose declared queue is paused."""
+    return frozenset(name for name, workflow in workflows.items() if pauses.holding(name, workflow.queue))
 
 
 class Lanes(NamedTuple):
-    """Where to look for ready runs. A run's lane is its workflow, with the queue if its start chose one.
+    """The lanes in which to search for ready runs.
 
     Attributes:
-        workflows: the workflows to look for among the runs whose start chose no queue.
-        queues: the chosen queues to look in; None for all.
-        workflows_in_queues: the workflows to look for in those queues.
+        workflows: the workflows to find among the runs whose start chose no queue.
+        queues: the chosen queues to search; None for all.
+        workflows_in_queues: the workflows to find in those queues.
         declared_queues: a JSON object with the queue that each workflow declares.
     """
 
@@ -34,43 +39,48 @@ class Lanes(NamedTuple):
     declared_queues: str
 
     @classmethod
-    def of_queues(cls, known: Workflows, queues: Collection[str] | None) -> Lanes:
-        """Return the lanes of a worker that serves these queues; None for all."""
-        declared = encode({name: workflow.queue for name, workflow in known.items()})
+    def of_queues(cls, workflows: Workflows, queues: Collection[str] | None) -> Lanes:
+        """Return the lanes of a worker that has these workflows and serves these queues, or all queues for None."""
+        declared = encode({name: workflow.queue for name, workflow in workflows.items()})
         if queues is None:
-            return cls(list(known), None, list(known), declared)
-        served = [name for name, workflow in known.items() if workflow.queue in queues]
-        return cls(served, list(queues), list(known), declared)
+            return cls(list(workflows), None, list(workflows), declared)
+        served = [name for name, workflow in workflows.items() if workflow.queue in queues]
+        return cls(served, list(queues), list(workflows), declared)
 
     @property
     def names(self) -> list[str]:
-        """The workflows and queues, by which `FairShare` lists its costs."""
+        """The names of the workflows and chosen queues, which are the keys of `FairShare.costs`."""
         return self.workflows + (self.queues or [])
 
     def only_free(self, costs: Mapping[str, int]) -> Lanes:
-        """Return the lanes that cost no credit, because no other worker serves them."""
+        """Return the lanes that cost no credit in `FairShare`, because no other worker serves them."""
         workflows = list(filterfalse(costs.__contains__, self.workflows))
         queues = self.queues and [queue for queue in self.queues if queue not in costs]
         return self._replace(workflows=workflows, queues=queues)
 
     def only_workflows(self, names: frozenset[str]) -> Lanes:
-        """Return the lanes of some workflows, in whichever queue."""
+        """Return the lanes of the named workflows, in whichever queue."""
         return self._replace(
             workflows=list(filter(names.__contains__, self.workflows)),
             workflows_in_queues=list(filter(names.__contains__, self.workflows_in_queues)),
         )
 
     def without_workflows(self, names: frozenset[str]) -> Lanes:
-        """Return the lanes of all other workflows."""
+        """Return the lanes of all but the named workflows."""
         return self._replace(
             workflows=list(filterfalse(names.__contains__, self.workflows)),
             workflows_in_queues=list(filterfalse(names.__contains__, self.workflows_in_queues)),
         )
 
     def only_unpaused(self, transaction: Transaction, pauses: Pauses, held: frozenset[str]) -> Lanes:
-        """Return the lanes of which neither the workflow nor the queue is paused. `held` are `held_workflows`."""
+        """Return the lanes of which neither the workflow nor the queue is paused.
+
+        `held` is the result of `held_workflows`. If only the declared queue of a workflow is paused, its runs in other,
+        chosen queues are still found.
+        """
         queues = self.queues
-        if queues is None:  # the worker of a test has all queues
+        # The worker of a test serves all queues. They must be listed before the paused ones can be removed.
+        if queues is None:
             queues = [queue for _, queue, _ in transaction.rows("count_by_chosen_queue")]
         paused = frozenset(name for kind, name in pauses if kind == "workflow")
         return self.without_workflows(paused)._replace(
@@ -78,7 +88,8 @@ class Lanes(NamedTuple):
         )
 
     def affordable_runs(self, slots: int, credit: float, costs: Mapping[str, int]) -> int:
-        """Return how many of the slots the credit can fill, if all runs come from the cheapest lane."""
+        """Return how many of the slots the credit can fill at best, that is, with runs from the cheapest lane."""
+        # A lane without an entry in `costs` is free.
         cheapest = min(map(costs.get, self.names, repeat(0))) if costs else 0
         if cheapest == 0 or credit >= slots * cheapest:
             return slots
@@ -89,10 +100,11 @@ class Ready(NamedTuple):
     """The result of a search for ready runs.
 
     Attributes:
-        keys: the runs that have been ready longest, across workflows, so that a busy workflow starves no other.
-        has_more: more runs are ready.
-        has_suspects: runs are ready that were in more worker crashes than the search allowed.
-        queues: the queue of each key, if the queues took turns.
+        keys: the runs to claim, in order. Normally these have been ready longest across all workflows, so that a busy
+            workflow starves no other.
+        has_more: more runs are ready than the search returned.
+        has_suspects: there are ready runs that were in more worker crashes than the search allowed.
+        queues: the queue of each key if the queues took turns; otherwise empty.
     """
 
     keys: list[int]
@@ -102,14 +114,14 @@ class Ready(NamedTuple):
 
 
 class Search(NamedTuple):
-    """A search for the runs that have been ready longest.
+    """The parameters of a search for the runs that have been ready longest.
 
     Attributes:
-        lanes: where it looks.
-        selected: it finds only these workflows, and the child runs that they start; None for all.
-        deaths: in how many worker crashes a run may have been.
+        lanes: where to search.
+        selected: the only workflows to find, together with the descendants of their runs; None for all.
+        deaths: the number of worker crashes that a run may have been in.
         skipped: the keys of runs to leave out.
-        most: how many runs it returns at most.
+        most: the maximum number of runs to return.
     """
 
     lanes: Lanes
@@ -119,9 +131,10 @@ class Search(NamedTuple):
     most: int
 
     def run(self, transaction: Transaction) -> Ready:
-        """Query the database, and merge the results by age."""
+        """Query the database, and return the runs that have been ready longest."""
         rows = self._rows(transaction)
-        oldest_first = sorted(run for found, _, _ in rows for run in decode(found))
+        # Each run is a pair of its ``ready_at`` and its key.
+        oldest_first = sorted(run for runs_json, _, _ in rows for run in decode(runs_json))
         return Ready(
             keys=[key for _, key in oldest_first[: self.most]],
             has_more=len(oldest_first) > self.most or any(has_more for _, has_more, _ in rows),
@@ -129,31 +142,37 @@ class Search(NamedTuple):
         )
 
     def run_in_turn(self, transaction: Transaction, queues: list[str]) -> Ready:
-        """Find the oldest run of each queue in this order, then the second oldest, and so on, with one query."""
+        """Return the oldest run of each queue in the given order, then the second oldest of each, and so on."""
         assert self.selected is None
-        [(found, has_more, has_suspects)] = transaction.rows(
+        [(runs_json, has_more, has_suspects)] = transaction.rows(
             "ready_in_turn", *self._parameters(self.lanes), encode(queues), self.lanes.declared_queues
         )
-        in_turn = sorted(decode(found))
+        # Each run is a triple of its round, the index of its queue, and its key.
+        in_turn = sorted(decode(runs_json))
         return Ready(
             keys=[key for _, _, key in in_turn],
             has_more=bool(has_more),
             has_suspects=bool(has_suspects),
-            queues=[queues[turn] for _, turn, _ in in_turn],
+            queues=[queues[queue_index] for _, queue_index, _ in in_turn],
         )
 
     def _rows(self, transaction: Transaction) -> list[tuple[Any, ...]]:
+        """Return one row for the selected workflows, and possibly another for their descendants in other workflows.
+
+        A row has a JSON array of runs, and the values for `Ready.has_more` and `Ready.has_suspects`.
+        """
         selected = self.selected
         if selected is None:
             return transaction.rows("ready_runs", *self._parameters(self.lanes))
-        own = self.lanes.only_workflows(selected)
-        rows = transaction.rows("ready_runs", *self._parameters(own))
-        others = self.lanes.without_workflows(selected)
-        if others.workflows_in_queues:
-            rows += transaction.rows("ready_children", *self._parameters(others), encode(list(selected)))
+        selected_lanes = self.lanes.only_workflows(selected)
+        rows = transaction.rows("ready_runs", *self._parameters(selected_lanes))
+        other_lanes = self.lanes.without_workflows(selected)
+        if other_lanes.workflows_in_queues:
+            rows += transaction.rows("ready_children", *self._parameters(other_lanes), encode(list(selected)))
         return rows
 
     def _parameters(self, lanes: Lanes) -> tuple[str | int, ...]:
+        """Return the first seven parameters, which all the search queries share."""
         return (
             encode(lanes.workflows),
             self.deaths[0],
