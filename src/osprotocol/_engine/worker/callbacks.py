@@ -1,4 +1,13 @@
-"""User callbacks on a run's lifecycle. They are called after the commit, at most once, and one at a time per run."""
+"""Calls the user's callbacks on a run's lifecycle, such as ``on_complete`` and ``on_status_change``.
+
+Functions cannot be stored, so where a callback is called depends on where it was given. A *start's* callbacks were
+passed in the options of one run, and are called in the process that started the run. *Declared* callbacks are in the
+workflow's decorator, and are called on its workers. Several processes may see the same event, so each first claims the
+event in the table ``hooks``, and only the winner calls.
+
+These callbacks are called after the commit, at most once, and one at a time for each run. The functions that decide
+something, such as ``should_retry``, are called directly by `Completer`, through `function_of` and `call_back`.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +52,11 @@ from osprotocol.workflow import Workflow, any_has_functions, known_workflows
 
 
 class Callbacks:
-    """Calls the functions of `RunOptions`: a start's in the process that made it, a workflow's on its workers."""
+    """Queues and calls the functions in `RunOptions` for one engine.
+
+    Args:
+        serves: returns whether this process serves a workflow's queue, or the queue that a start chose.
+    """
 
     def __init__(
         self, host: Host, tasks: BackgroundTasks, serves: Callable[[Workflow[..., Any], str | None], bool]
@@ -51,39 +64,45 @@ class Callbacks:
         self._host = host
         self._tasks = tasks
         self.options_by_run: dict[str, RunOptions] = {}
-        """Options with functions, of runs that this process started."""
+        """The options that contain functions, for each unfinished run that this process started, by run id."""
         self.find_options: Callable[[str], RunOptions | None] = self.options_by_run.get
-        """Returns those of a run. The clients of one test also find each other's."""
+        """Returns such options for a run id. The testing tools replace it, so that the clients of one test find each
+        other's."""
         self._serves = serves
         self.standby = CallbackFallback(host)
+        """Calls declared callbacks in a process that is no worker, if no worker is alive to call them."""
         self._queues: dict[str, deque[Callable[[], Awaitable[Any]]]] = {}
+        """The calls that have yet to be made, by run id."""
         self._runners: dict[str, asyncio.Task[None]] = {}
+        """The task that works through each queue, by run id. It exists only while there are calls."""
         self.off_the_loop: Callable[..., Awaitable[Any]] | None = None
-        """Calls the plain functions, for a client whose loop serves many callers."""
+        """If set, calls sync functions on a thread. The blocking client sets it, because its loop serves many
+        callers."""
         self.is_secondary: Callable[[], bool] = lambda: False
-        """Whether another client of this process calls the functions of workflows, on its own loop."""
+        """Returns whether another client of this process calls the declared callbacks instead, on its own loop."""
 
     def on_changes(self, changes: dict[int, Change]) -> None:
-        """Queue the callbacks for committed changes."""
+        """Queue the callbacks for each committed event that changes a run's status."""
         if not self.may_call:
             return
         for change in changes.values():
-            given = self.options_by_run.get(change.state.id)
-            defined = self._functions_of(known_workflows().get(change.state.workflow), change.state.queue)
-            if given is None and defined is None:
+            start_options = self.options_by_run.get(change.state.id)
+            declared_options = self._functions_of(known_workflows().get(change.state.workflow), change.state.queue)
+            if start_options is None and declared_options is None:
                 continue
             for event in change.events:
                 if event.status is None:
                     continue
-                if given is not None:
-                    self._put(change.state.id, partial(self._call_for_event, given, False, change.state, event))
-                if defined is not None and _has_call(defined, event.status):
-                    self._put_declared(defined, change.state, event)
-            if change.state.is_final and given is not None:
-                # Their last call is queued, and the run has no later events.
+                if start_options is not None:
+                    self._put(change.state.id, partial(self._call_for_event, start_options, False, change.state, event))
+                if declared_options is not None and _has_call(declared_options, event.status):
+                    self._put_declared(declared_options, change.state, event)
+            if change.state.is_final and start_options is not None:
+                # The last call for these options is queued, and the run has no later events.
                 self.options_by_run.pop(change.state.id, None)
 
     def _put_declared(self, options: RunOptions, state: RunState, event: Event) -> None:
+        """Queue a workflow's declared callbacks for an event, or, in a mere client, leave them to the workers first."""
         call = partial(self._call_for_event, options, True, state, event)
         is_worker = self._host.key is not None
         if is_worker:
@@ -94,12 +113,13 @@ class Callbacks:
             )
 
     def _functions_of(self, workflow: Workflow[..., Any] | None, queue: str | None) -> RunOptions | None:
+        """Return a workflow's options if they have callbacks that this process should call; otherwise None."""
         is_ours = workflow is not None and workflow.options.has_functions and self._serves(workflow, queue)
         return workflow.options if workflow is not None and is_ours and not self.is_secondary() else None
 
     @property
     def has_runs_with_functions(self) -> bool:
-        """Whether an unfinished run was started here with functions in its options."""
+        """Whether this process has started a run with functions in its options that has not ended yet."""
         return bool(self.options_by_run)
 
     @property
@@ -113,28 +133,47 @@ class Callbacks:
             self.options_by_run[run_id] = options
 
     def function_of(self, attempt: Attempt, option: str, name: str) -> Callable[..., Any] | None:
-        """Return a function of a run's timeout, retry or cancel: that of its start, else that of its workflow.
+        """Return the start's function for a retry, timeout or cancel, or else the workflow's; None if there is none.
 
-        Ask only to call it: if the start gave one that this worker lacks, the run's log gets a warning.
+        Use this only when the function is about to be called. If the start passed one in another process, the run's log
+        gets a warning that this worker lacks it.
+
+        Args:
+            attempt: the attempt of the run.
+            option: the field of `RunOptions`, such as ``retry``.
+            name: the field of that option, such as ``should_retry``.
         """
-        given, default = self.find_options(attempt.claim.id), attempt.claim.workflow.options
-        of_start = getattr(getattr(given, option, None), name, None)
-        declared = getattr(getattr(default, option), name, None)
-        if of_start is None and name in decode(attempt.claim.state.start_functions or "[]"):
-            instead = "continues without it" if declared is None else "calls that of the workflow instead"
+        start_options, declared_options = self.find_options(attempt.claim.id), attempt.claim.workflow.options
+        start_function = getattr(getattr(start_options, option, None), name, None)
+        declared_function = getattr(getattr(declared_options, option), name, None)
+        if start_function is None and name in decode(attempt.claim.state.start_functions or "[]"):
+            instead = "continues without it" if declared_function is None else "calls that of the workflow instead"
             attempt.claim.warn_once(
                 f"this worker does not have the {name} that was passed to the run's start, and {instead}; "
                 f"declare it in the decorator, as in @workflow({option}={option.title()}({name}=...))"
             )
-        return of_start or declared
+        return start_function or declared_function
 
     async def call_back(
         self, key: int, name: str, function: Callable[..., Any], *args: Any, run: RunState | None = None
     ) -> Any:
-        """Call a user's function, plain or async. If it raises, record an event and return None."""
+        """Call a user's function, sync or async, and return its result.
+
+        If the function raises, the error is logged, recorded as a ``callback.error`` event and counted for incidents.
+        The result is then None.
+
+        Args:
+            key: the key of the run.
+            name: the name of the option that holds the function, for messages.
+            function: the user's function.
+            *args: its arguments.
+            run: the state of the run, which is used if the run has no attempt in this worker.
+        """
         variables = self._tasks.detached_variables()
         state = self._host.attempts[key].claim.state if key in self._host.attempts else run
         if state is not None:
+            # These tie the function to its run: runs that it starts inherit from that run, and its log records name
+            # that run.
             variables.run(callback_starters.set, parse_policy(state.policy).starters)
             variables.run(callback_labels.set, state.labels)
             variables.run(given_run_id.set, state.id)
@@ -147,6 +186,7 @@ class Callbacks:
             function = django_connections.off_the_loop(function)
         try:
             run_id = None if state is None else state.id
+            # While the function occupies this thread, `Watchdog` can name it as what blocks the event loop.
             callback_by_thread[threading.get_ident()] = CallbackCall(name, function, run_id, monotonic_s())
             try:
                 value = variables.run(function, *args)
@@ -154,9 +194,9 @@ class Callbacks:
                 callback_by_thread.pop(threading.get_ident(), None)
             return await django_connections.released_async(variables, value) if inspect.isawaitable(value) else value
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything
-            about = {} if state is None else {"run_id": state.id, "workflow": state.workflow}
+            log_fields = {} if state is None else {"run_id": state.id, "workflow": state.workflow}
             summary = redact_text(summary_of(error), fully=True)
-            log_redacted(logging.WARNING, "callback %s failed: %s", (name, summary), about, redacted_copy(error))
+            log_redacted(logging.WARNING, "callback %s failed: %s", (name, summary), log_fields, redacted_copy(error))
             info = error_info(error)
             detail = encode({"callback": name, "error": info["type"], "message": info["message"][:1_000],
                            "traceback": traceback_of(error)})  # fmt: skip
@@ -168,7 +208,7 @@ class Callbacks:
             return None
 
     def enqueue(self, run_id: str, key: int, name: str, function: Callable[[], Any]) -> None:
-        """Queue a call of one of a run's functions, behind those that are already queued."""
+        """Queue a call of one of a run's functions, behind the run's calls that are already queued."""
         self._put(run_id, partial(self.call_back, key, name, function))
 
     def _put(self, run_id: str, call: Callable[[], Awaitable[Any]]) -> None:
@@ -179,16 +219,18 @@ class Callbacks:
     async def settled(self, run_id: str) -> None:
         """Wait until all queued callbacks of a run have been called."""
         runner = self._runners.get(run_id)
+        # A callback that waits for its own run must not wait for itself.
         if runner is not None and runner is not asyncio.current_task():
             await asyncio.shield(runner)
 
     async def close(self, timeout_s: float) -> None:
-        """Wait for the queued callbacks, and cancel those that remain at the timeout."""
+        """Wait for the queued callbacks, and cancel the calls that remain at the timeout."""
         deadline_s = loop_s(self._host.loop) + timeout_s
         await self._wait_for_runners(timeout_s)
-        left_s = deadline_s - loop_s(self._host.loop)
+        remaining_s = deadline_s - loop_s(self._host.loop)
         await self.standby.close()
-        await self._wait_for_runners(left_s)  # those that no worker was left to call
+        # Closing the fallback may have queued calls that no worker was left to make.
+        await self._wait_for_runners(remaining_s)
         self.standby.stop()
         for runner in self._runners.values():
             runner.cancel()
@@ -198,6 +240,7 @@ class Callbacks:
             await asyncio.wait(list(self._runners.values()), timeout=timeout_s)
 
     async def _run(self, run_id: str) -> None:
+        """Make the queued calls of a run in order, until its queue is empty."""
         queue = self._queues[run_id]
         try:
             while queue:
@@ -205,48 +248,60 @@ class Callbacks:
                 try:
                     await call()
                 except (Exception, asyncio.CancelledError) as error:
+                    # Only a cancel of this task ends the loop, and not a `CancelledError` that a callback raises.
                     if self._runners[run_id].cancelling():
                         raise
                     self._host.writer.errors.report("cannot call a callback", error)
         finally:
             del self._queues[run_id], self._runners[run_id]
 
-    async def _call_for_event(self, options: RunOptions, shared: bool, state: RunState, event: Event) -> None:
-        if shared and not await self._host.writer.execute_grouped(_claim, (state.key, event.number)):
+    async def _call_for_event(self, options: RunOptions, is_declared: bool, state: RunState, event: Event) -> None:
+        """Call the functions in `options` that an event triggers.
+
+        If the options are declared by the workflow, nothing is called unless this process is the first to claim the
+        event.
+        """
+        if is_declared and not await self._host.writer.execute_grouped(_claim, (state.key, event.number)):
             return
         text = event.value or ""
-        if options.on_complete is not None and needs_loading(text) and (found := large_value_in(text)):
-            data = await self._host.readers.read(lambda reader: reader.value(found.digest), ())  # it ended elsewhere
+        if options.on_complete is not None and needs_loading(text) and (large_value := large_value_in(text)):
+            # The run ended in another process, so the event holds only a placeholder for its large result.
+            data = await self._host.readers.read(lambda reader: reader.value(large_value.digest), ())
             event = event._replace(value=with_loaded_value(text, data))
         for name, function, args in _calls(options, state, event):
             await self.call_back(state.key, name, function, *args, run=state)
 
 
 def _claim(transaction: Transaction, events: list[tuple[int, int]]) -> list[bool]:
-    """Return for some events whether this process calls the workflow's functions: the first to claim one does."""
-    ordered = sorted(events)  # as in every process, so that they do not deadlock
-    is_ours = dict(zip(ordered, transaction.try_each("claim_hook", ordered), strict=True))
-    return [is_ours[event] for event in events]
+    """Claim events, each given as a run key and an event number. Return for each whether this process got it.
+
+    A run has one row with the number of its last claimed event, so a claim also fails if a later event was claimed.
+    """
+    ordered = sorted(events)  # Every process locks the rows in the same order, so that none deadlock.
+    is_won_by_event = dict(zip(ordered, transaction.try_each("claim_hook", ordered), strict=True))
+    return [is_won_by_event[event] for event in events]
 
 
 def statuses_with_calls(workflows: Iterable[Workflow[..., Any]]) -> frozenset[RunStatus]:
-    """Return the statuses for which any of some workflows declares a callback."""
+    """Return the statuses for which at least one of the workflows declares a callback."""
     declared = [workflow.options for workflow in workflows if workflow.options.has_functions]
     return frozenset(status for status in RunStatus if any(_has_call(options, status) for options in declared))
 
 
 def _has_call(options: RunOptions, status: RunStatus) -> bool:
-    at_end = {
+    """Return whether the options have a callback for a change to this status."""
+    callback_by_final_status = {
         RunStatus.COMPLETED: options.on_complete,
         RunStatus.FAILED: options.on_failed,
         RunStatus.CANCELLED: options.cancel and options.cancel.after_cancel,
     }
-    return options.on_status_change is not None or at_end.get(status) is not None
+    return options.on_status_change is not None or callback_by_final_status.get(status) is not None
 
 
 def _calls(
     options: RunOptions, state: RunState, event: Event
 ) -> Iterable[tuple[str, Callable[..., Any], tuple[Any, ...]]]:
+    """Yield the name, function and arguments of each callback that an event triggers, in the order of calling."""
     if options.on_status_change is not None:
         yield "on_status_change", options.on_status_change, (event.status,)
     if event.status is RunStatus.COMPLETED and options.on_complete is not None:
@@ -262,6 +317,7 @@ def _calls(
 
 
 def _takes_argument(function: Callable[..., Any]) -> bool:
+    """Return whether a function can be called with one positional argument. Without a signature, assume so."""
     try:
         inspect.signature(function, follow_wrapped=False).bind(None)
     except Exception as error:  # noqa: BLE001 - some functions have no signature that can be read
@@ -270,7 +326,17 @@ def _takes_argument(function: Callable[..., Any]) -> bool:
 
 
 def reject_functions(options: RunOptions | None, queue: str | None = None) -> None:
-    """Reject the functions that only a run's worker could call, for a client that executes no runs, or no `queue`."""
+    """Reject the functions in a start's options that only the run's worker could call.
+
+    Call this if the run will execute in another process, which cannot receive functions.
+
+    Args:
+        options: the options of the start.
+        queue: the run's queue, which this worker does not serve; None if this client executes no runs at all.
+
+    Raises:
+        InvalidOptionError: the options contain such a function.
+    """
     if options is None:
         return
     runs = "runs (worker=False)" if queue is None else f"the runs of queue {queue!r}"

@@ -1,4 +1,13 @@
-"""`Completer`: ends attempts with a result, a failure or retry, a new chapter, a timeout or a cancel."""
+"""`Completer`, which records how an attempt ends: a result, a failure or retry, a new chapter, a timeout or a cancel.
+
+`Worker` calls it when a workflow's function returns or raises, when a run's timeout is due, and when a cancel needs the
+consent of ``before_cancel``. It calls the user's functions that have a say, such as ``should_retry``, and sends the
+lifecycle command. If that commit fails, the run is released, and a later pass reaches the same end again.
+
+Code that ends without having made every recorded call has changed. `Attempt.stop_if_unclaimed` then stops the run, and
+no end is recorded. *Halted* code has run out of time inside a saga: it starts nothing more, and only the saga's undos
+still execute.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +60,7 @@ class Completer:
     """Turns the end of an attempt, a timeout or a cancel request into the command that records it.
 
     Attributes:
-        errors: by run, the exception of a failure that is being committed, for its alert.
+        errors: the exception of each failure that is being committed, by run key. The failure's alert reads it.
     """
 
     def __init__(self, host: Host, logs: RunLogs, callbacks: Callbacks, tasks: BackgroundTasks) -> None:
@@ -62,32 +71,38 @@ class Completer:
         self.errors: dict[int, BaseException] = {}
 
     def end_with_result(self, attempt: Attempt, result: Any) -> None:
-        """End an attempt whose code returned."""
+        """End an attempt whose code returned.
+
+        The run completes, unless it is cleaning up after a cancel, or its result cannot be stored, which fails the
+        attempt.
+        """
         if attempt.cancellation.is_cleaning_up:
             self._end_cancelled(attempt)
             return
         if attempt.history.recorded and attempt.stop_if_unclaimed("it returned"):
             return
         try:
+            # A task returns the result of its only step, which is serialized already.
             data, value = attempt.task_result or (None, None)
             if data is None or value is not result:
                 data, _ = attempt.claim.workflow.output.dump(result, partial(report_losses, attempt))
-        except OSProtocolError as invalid:
-            self._tasks.spawn(self.end_with_error(attempt, invalid))
+        except OSProtocolError as error:
+            self._tasks.spawn(self.end_with_error(attempt, error))
             return
         delete_leftovers(attempt.journal)
         self._finish(attempt, c.Complete(attempt.claim.epoch, attempt.write_buffer.storable(data)))
 
     async def end_with_error(self, attempt: Attempt, error: BaseException) -> None:
-        """End an attempt whose code raised, and release the variables of that code."""
+        """End an attempt whose code raised, and then free the local variables that the traceback keeps alive."""
         try:
             await self._record_error(attempt, error)
         finally:
             clear_finished_frames(error)
 
     async def _record_error(self, attempt: Attempt, error: BaseException) -> None:
+        """Record what an exception from the code means: a cancel, the end of a chapter, or a failure."""
         if isinstance(error, Unwind):
-            return  # the store failed, or the run is no longer ours
+            return  # The store has failed, or this worker no longer owns the run.
         if attempt.cancellation.is_delivered:
             self._end_cancelled(attempt, error)
             return
@@ -103,13 +118,20 @@ class Completer:
             self._finish(
                 attempt, c.EndCancelled(attempt.claim.epoch, error.reason or f"approval {error.outcome}", None)
             )
+        # After a crash, a step may have been cut off. The run may have to stop for that first, because a retry could
+        # take another path and give the step another idempotency key.
         elif not (attempt.history.crashes and attempt.stop_before_failure()):
             await self._fail(attempt, error)
 
     async def _fail(self, attempt: Attempt, error: BaseException) -> None:
-        """Fail or retry an attempt. A retry that has only replayed its failure first tries that work itself."""
+        """Fail an attempt, and let the run retry if its rules allow.
+
+        If a retry has only replayed the failure of an earlier attempt, it first gets another pass in which it executes
+        that work itself; see `replayed_failures`.
+        """
         failure, causes = _as_exception(error), causes_of(error)
-        if isinstance(error, RetryLater) and error.pause_limit and not causes:  # and not passed on from a step
+        # Without `causes`, the workflow's own code raised the error, and not a step.
+        if isinstance(error, RetryLater) and error.pause_limit and not causes:
             failure = error = _pause_outside_step(attempt, error)
         is_retryable = None
         if replayed := replayed_failures(attempt, causes):
@@ -124,7 +146,11 @@ class Completer:
         self._finish(attempt, command, causes)
 
     async def _plan_again(self, attempt: Attempt, error: Exception, replayed: Sequence[Recorded]) -> bool:
-        """Release the run for another pass, which repeats the failed work. Return False if that is not possible."""
+        """Release the run for another pass of the same attempt, which executes the work whose failure was replayed.
+
+        Returns:
+            Whether the run was released. If not, the caller must record the failure.
+        """
         claim, committed = attempt.claim, self._host.loop.create_future()
         failed_at = max(record.last.at for record in replayed)
         not_before = failed_at + (_requested_delay_ms(attempt, error) or 0) * US_PER_MS
@@ -136,54 +162,58 @@ class Completer:
         attempt.write_buffer.transact(plan, committed.set_result)
         operation: Operation = await asyncio.shield(committed)
         if operation.error is not None:
-            claim.release()  # as in `_finish`, the run executes again
+            claim.release()  # As in `_finish`, the run executes again after a failed commit.
             return True
         return bool(operation.result)
 
     def _end_cancelled(self, attempt: Attempt, error: BaseException | None = None) -> None:
-        """End a run that is cancelling, whose code has returned or raised."""
+        """End a run that is being cancelled, whose code has returned or has raised `error`."""
         claim, cancellation = attempt.claim, attempt.cancellation
         if attempt.history.has_open_saga and attempt.stop_if_unclaimed("it ended after the cancel"):
-            return  # undos are still owed
+            return  # The run must not end while a recorded saga still has undos to execute.
         if isinstance(error, Exception):
             is_of_cleanup = cancellation.note_error(error)
-            what = "the cleanup after the cancel" if is_of_cleanup else f"attempt {claim.state.attempt}"
-            self._log_error(attempt, what, error)
+            subject = "the cleanup after the cancel" if is_of_cleanup else f"attempt {claim.state.attempt}"
+            self._log_error(attempt, subject, error)
         elif attempt.barrier.is_cancel_held_back:
             claim.log("info", "the code reached its end while the cancel waited for a cleanup, so no handler got it")
         self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=cancellation.unfinished))
 
     def end_cut_off(self, attempt: Attempt) -> None:
-        """End a cancelled run whose code was halted, so that only the undos of its sagas ran."""
+        """End a cancelled run whose code was halted, so that its only cleanup was the undos of its sagas."""
         claim = attempt.claim
         policy = parse_policy(claim.state.policy)
-        has_timed_out = claim.state.timed_out and policy.on_timeout == "fail"  # that runs no other cleanup anyway
+        # A timeout that fails the run executes no other cleanup anyway, so none is reported as unfinished.
+        has_timed_out = claim.state.timed_out and policy.on_timeout == "fail"
         unfinished = None if has_timed_out else cut_off_problem(policy)
         attempt.eviction.leave(None)
         self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=unfinished, is_cut_off=True))
 
     def _end_chapter(self, attempt: Attempt, ended: ChapterEnded) -> None:
-        """End the attempt's chapter, and let the run begin the next."""
+        """End the attempt's chapter, and let the run begin the next.
+
+        If the run's log is over half full, only its newest quarter is kept, so that an endless run can keep logging.
+        """
         end_open_calls(attempt)
         delete_leftovers(attempt.journal)
-        is_full = self._logs.is_half_full(attempt.claim.key)
+        should_shorten_log = self._logs.is_half_full(attempt.claim.key)
         text = attempt.write_buffer.storable(ended.data)
 
         def begin(transaction: Transaction) -> Any:
             decision = chapters.begin_next(
                 transaction, attempt.claim.key, attempt.claim.epoch, attempt.history.chapter + 1, text, ended.unread
             )
-            for left in attempt.history.carried:
-                note_unused(transaction, attempt.claim.key, decode(left.last.value)["requestId"])
-            if is_full:
-                [(lines, _)] = transaction.rows("count_logs", attempt.claim.key)
-                transaction.execute("shorten_log", attempt.claim.key, lines // 4)
+            for carried_request in attempt.history.carried:
+                note_unused(transaction, attempt.claim.key, decode(carried_request.last.value)["requestId"])
+            if should_shorten_log:
+                [(line_count, _)] = transaction.rows("count_logs", attempt.claim.key)
+                transaction.execute("shorten_log", attempt.claim.key, line_count // 4)
             return decision
 
         def done(operation: Operation) -> None:
             if isinstance(operation.error, StoreError):
                 attempt.claim.release()
-            elif is_full:
+            elif should_shorten_log:
                 self._logs.recount(attempt.claim.key)
 
         self._logs.flush()
@@ -195,7 +225,7 @@ class Completer:
 
         Args:
             attempt: the attempt that ends.
-            command: the command that ends it.
+            command: the command that ends the attempt.
             causes: the positions of the operations whose failures led to this end.
         """
 
@@ -212,23 +242,28 @@ class Completer:
             self._host.running.parts.store_endings()
         for rejection in attempt.diagnostics.unread_rejections.values():
             attempt.claim.warn_once(rejection.warning)
-        self._logs.flush()  # first, so that a reader who sees the end can read the whole log
+        self._logs.flush()  # The log goes first, so that a reader who sees the end can read all of it.
         if isinstance(command, c.Fail):
             if attempt.claim.state.length > SHORT_JOURNAL_EVENTS and (command.retry or len(causes) > 1):
-                self._host.writer.expect_large()  # so that its journal is read off the event loop
+                # `record_failure` will read the long journal, which must not block the event loop.
+                self._host.writer.expect_large()
             attempt.write_buffer.transact(partial(record_failure, attempt.claim.key, command, causes), done)
         elif type(command) is c.EndCancelled and command.unfinished is not None:
             attempt.write_buffer.transact(end_and_report, done)
         else:
             attempt.write_buffer.end(command, done)
 
-    def _log_error(self, attempt: Attempt, what: str, error: Exception) -> None:
-        text = with_items(f"{what} failed: {summary_of(error)}", failed_items_of(error))
+    def _log_error(self, attempt: Attempt, subject: str, error: Exception) -> None:
+        """Write an error to the run's log, even if the log is full. `subject` names what has failed."""
+        text = with_items(f"{subject} failed: {summary_of(error)}", failed_items_of(error))
         trace = traceback_of(error, include_recorded=False)
         self._logs.add(attempt.claim, "error", text, None, {"traceback": trace} if trace else {}, always=True)
 
     async def _is_retryable(self, attempt: Attempt, error: Exception) -> bool:
-        """Return whether an error is worth another try, however many are left. This calls ``should_retry``."""
+        """Return whether an error is worth another attempt, however many are left. This may call ``should_retry``.
+
+        A ``should_retry`` that raises counts as False.
+        """
         if is_terminal(error):
             return False
         if _is_own_request(attempt, error):
@@ -242,46 +277,54 @@ class Completer:
     async def _failure(self, attempt: Attempt, error: Exception, is_retryable: bool | None = None) -> c.Fail:
         """Log an error, call the retry callbacks, and return the command that fails or retries the attempt.
 
-        `is_retryable` is the answer of `_is_retryable`, if that was asked already.
+        Pass `is_retryable` if `_is_retryable` was called already, so that ``should_retry`` is not called twice.
         """
         claim = attempt.claim
-        has_tries = parse_policy(claim.state.policy).retry_attempts >= claim.state.attempt
+        has_attempts_left = parse_policy(claim.state.policy).retry_attempts >= claim.state.attempt
         if isinstance(error, RetryLater):
-            error._is_last = not has_tries
+            error._is_last = not has_attempts_left
         self._log_error(attempt, f"attempt {claim.state.attempt}", error)
-        if has_tries and is_retryable is None:
+        if has_attempts_left and is_retryable is None:
             is_retryable = await self._is_retryable(attempt, error)
-        again = has_tries and bool(is_retryable)
-        if again and (on_retry := self._callbacks.function_of(attempt, "retry", "on_retry")) is not None:
+        will_retry = has_attempts_left and bool(is_retryable)
+        if will_retry and (on_retry := self._callbacks.function_of(attempt, "retry", "on_retry")) is not None:
             await self._callbacks.call_back(
                 claim.key, "on_retry", on_retry, error, claim.state.attempt, run=claim.state
             )
         after_ms = _requested_delay_ms(attempt, error)
         info = encode(_info_of(error, after_ms))
-        command = c.Fail(claim.epoch, info, again, self._host.ids.fraction(), traceback=traceback_of(error))
+        command = c.Fail(claim.epoch, info, will_retry, self._host.ids.fraction(), traceback=traceback_of(error))
+        # A delay that the run itself requested replaces the backoff. One that a step or child run requested is only a
+        # minimum.
         if _is_own_request(attempt, error):
             return command._replace(after_ms=after_ms)
         return command._replace(least_ms=after_ms or 0)
 
     async def judge_cancel(self, attempt: Attempt) -> None:
-        """Call ``before_cancel``. Only False vetoes the cancel; an exception or five seconds of silence does not."""
-        veto = False
+        """Call ``before_cancel``, and record whether the cancel goes ahead.
+
+        Only a result of False vetoes the cancel. An exception does not, nor does a call that takes over five seconds.
+        """
+        is_vetoed = False
         if (before_cancel := self._callbacks.function_of(attempt, "cancel", "before_cancel")) is not None:
             verdict = self._callbacks.call_back(attempt.claim.key, "before_cancel", before_cancel)
             try:
-                veto = await asyncio.wait_for(verdict, limits.BEFORE_CANCEL_MS / 1_000) is False
+                is_vetoed = await asyncio.wait_for(verdict, limits.BEFORE_CANCEL_MS / 1_000) is False
             except TimeoutError:
                 text = encode({"callback": "before_cancel", "error": "TimeoutError", "message": "took longer than 5 s"})
                 self._host.writer.put_quietly(
                     lambda transaction: transaction.apply(attempt.claim.key, c.Note("callback.error", text))
                 )
-        attempt.write_buffer.send(c.JudgeCancel(attempt.claim.epoch, veto), attempt.cancellation.judged)
+        attempt.write_buffer.send(c.JudgeCancel(attempt.claim.epoch, is_vetoed), attempt.cancellation.judged)
 
     async def judge_timeout(self, attempt: Attempt) -> None:
-        """Apply the run's timeout policy if its time is up: fail, cancel, or only notify."""
+        """Apply the run's timeout policy if its time is up: fail the attempt, cancel the run, or only notify.
+
+        ``on_timeout_callback`` is queued once the timeout is committed.
+        """
         state = attempt.claim.state
-        due, now = timeout_at(state), self._host.clock.now()
-        is_due = is_overdue(state) or (due is not None and due <= now)
+        due_at, now = timeout_at(state), self._host.clock.now()
+        is_due = is_overdue(state) or (due_at is not None and due_at <= now)
         if not is_due or attempt.claim.is_over or "timeout" in attempt.eviction.verdicts:
             return
         policy = parse_policy(state.policy)
@@ -290,7 +333,7 @@ class Completer:
         attempt.eviction.set_judging("timeout", True)
         callback = self._callbacks.function_of(attempt, "timeout", "on_timeout_callback")
 
-        def passed(operation: Operation) -> None:
+        def on_recorded(operation: Operation) -> None:
             attempt.eviction.set_judging("timeout", False)
             if operation.error is not None:
                 attempt.claim.lose(operation.error)
@@ -298,7 +341,7 @@ class Completer:
                 self._callbacks.enqueue(attempt.claim.id, attempt.claim.key, "on_timeout_callback", callback)
 
         if policy.on_timeout == "fail":
-            await self._fail_for_timeout(attempt, passed)
+            await self._fail_for_timeout(attempt, on_recorded)
             return
         attempt.claim.log("warning", f"the run is over its timeout of {policy.timeout_ms} ms")
 
@@ -309,10 +352,15 @@ class Completer:
                 transaction.apply(attempt.claim.key, c.Cancel("timeout", reason, None))
             return decision
 
-        attempt.write_buffer.transact(record_timeout, passed)
+        attempt.write_buffer.transact(record_timeout, on_recorded)
 
-    async def _fail_for_timeout(self, attempt: Attempt, passed: Callable[[Operation], None]) -> None:
+    async def _fail_for_timeout(self, attempt: Attempt, on_recorded: Callable[[Operation], None]) -> None:
+        """Stop the steps of an attempt that has timed out, and fail the attempt. `on_recorded` gets the outcome.
+
+        The run may be cancelled or lost during each wait here, and the attempt is then not failed.
+        """
         self._host.running.record_now(self._host.running.of(attempt.claim.key))
+        # A thread cannot be stopped. Under a concurrency limit, the run keeps its slot until its threads have ended.
         if attempt.cancellation.threads and attempt.cancellation.has_concurrency_limit():
             for step in self._host.running.of(attempt.claim.key):
                 step.stop()
@@ -328,11 +376,11 @@ class Completer:
             self._logs.flush()
             for parts in filter(None, [step.parts for step in self._host.running.of(attempt.claim.key)]):
                 self._host.running.parts.discard(parts)
-            _leave_after_timeout(attempt, command._replace(is_timeout=True), passed)
+            _leave_after_timeout(attempt, command._replace(is_timeout=True), on_recorded)
 
 
 def _leave_after_timeout(attempt: Attempt, command: c.Fail, done: Callable[[Operation], None]) -> None:
-    """Unload the code and fail the attempt. Its retry keeps everything, unless a saga has rolled back."""
+    """Unwind the code and fail the attempt. Its retry keeps all recorded results, unless a saga has rolled back."""
     report_running_steps(attempt)
     if attempt.sagas is None and attempt.claim.state.format < SAGAS:
         attempt.eviction.leave(command, done)
@@ -342,15 +390,19 @@ def _leave_after_timeout(attempt: Attempt, command: c.Fail, done: Callable[[Oper
 
 
 def _rolls_back_first(attempt: Attempt) -> bool:
-    """Halt an attempt that has timed out in a `ctx.saga`. Return whether its failure has to wait for `end_halted`."""
+    """Halt an attempt that has timed out inside `ctx.saga`, so that the saga rolls back.
+
+    Returns:
+        Whether the failure must wait. `Worker.end_halted` checks the timeout again after the rollback.
+    """
     if attempt.sagas is None and attempt.claim.state.format < SAGAS:
         return False
     if attempt.claim.phase is Phase.LOADING:
-        return True  # the timeout is checked again when its journal is read
+        return True  # The timeout is checked again once the journal has been read.
     may_reach_block = not attempt.cursor.is_caught_up and attempt.history.has_open_saga
     if not (may_reach_block or (attempt.sagas is not None and attempt.sagas.has_open_block)):
         return False
-    from osprotocol._runtime.operations.sagas.supervisor import supervisor_of  # see `Worker.start_code`
+    from osprotocol._runtime.operations.sagas.supervisor import supervisor_of  # Imported late; see `Worker.start_code`.
 
     if not (attempt.barrier.is_halted or attempt.claim.state.timed_out):
         attempt.write_buffer.send(c.PassTimeout(attempt.claim.epoch))
@@ -360,7 +412,7 @@ def _rolls_back_first(attempt: Attempt) -> bool:
 
 
 def _pause_outside_step(attempt: Attempt, request: RetryLater) -> Exception:
-    """Return the error for a workflow whose own code has asked to pause a limit."""
+    """Return the error for a workflow that raised ``RetryLater(pause_limit=True)`` outside a step."""
     problem = "RetryLater(pause_limit=True) pauses the limit of a step; raise it in a step that has limit="
     error = WorkflowDefinitionError(attempt.claim.workflow.name, problem)
     error.__cause__ = request
@@ -368,30 +420,31 @@ def _pause_outside_step(attempt: Attempt, request: RetryLater) -> Exception:
 
 
 def _as_exception(error: BaseException) -> Exception:
-    """Return the error with which an attempt fails, also if its code raised something like `SystemExit`."""
+    """Return the error with which an attempt fails. One such as `SystemExit` is wrapped in a `RuntimeError`."""
     if isinstance(error, Exception):
         return error
-    raised = RuntimeError(f"the workflow raised {type(error).__name__}: {text_of(error)}")
-    raised.__cause__ = error
-    return raised
+    wrapper = RuntimeError(f"the workflow raised {type(error).__name__}: {text_of(error)}")
+    wrapper.__cause__ = error
+    return wrapper
 
 
 def _is_own_request(attempt: Attempt, error: Exception) -> bool:
-    """Return whether the run itself has raised `RetryLater`, which then overrides its rules for a retry."""
-    # A task is its step. A workflow's own rules still apply to what one of its steps asks for.
+    """Return whether the run itself has raised `RetryLater`, which overrides ``should_retry`` and the backoff."""
+    # A task and its only step count as one. But if a step of a workflow raises `RetryLater`, the workflow's own rules
+    # for a retry still apply.
     is_own = isinstance(error, RetryLater) or attempt.claim.workflow._is_task
     return is_own and _requested_delay_ms(attempt, error) is not None
 
 
 def _requested_delay_ms(attempt: Attempt, error: Exception) -> int | None:
-    """Return the delay of the `RetryLater` that has ended an attempt, if one has."""
+    """Return the delay that a `RetryLater` behind an error asked for, or the longest of several; None without any."""
     if isinstance(error, RetryLater):
         return error.after_ms
     return attempt.local(RequestedDelays).longest_ms(causes_of(error))
 
 
 def _info_of(error: Exception, after_ms: int | None) -> dict[str, Any]:
-    """Return what a run stores of its error, with the details that a retry needs."""
+    """Return the description of an error that the run stores, with the details that a retry needs."""
     details = item_details(failed_items_of(error))
     if isinstance(error, RunTimedOutError):
         details["timeoutMs"] = error.timeout_ms

@@ -1,4 +1,8 @@
-"""`EarlierRuns`: tells a script that its worker also continues runs that were interrupted before it began."""
+"""Warns a script that its worker is also continuing runs that were interrupted before the script began.
+
+`osprotocol.run()` starts a worker, and that worker claims every ready run of the script's workflows. Someone who
+interrupts a script and starts it again would otherwise be surprised to see steps execute for two runs.
+"""
 
 from __future__ import annotations
 
@@ -16,22 +20,28 @@ _log = logging.getLogger("osprotocol")
 
 
 class EarlierRuns:
-    """Warns once. It watches the claims, because a list would miss runs that end at once, or that wake up later."""
+    """Logs one warning when the worker continues an earlier run other than the script's own.
+
+    It observes the claims, by wrapping `Worker.make_attempt`. A list of unfinished runs would miss those that end at
+    once, or that wake up later.
+    """
 
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
         self._since = worker.clock.now()
         self._own_id: str | None = None
         self._workflow_by_run: dict[str, str] = {}
+        """The workflow of each earlier top-level run that has continued, by run id."""
         self._make_attempt = worker.make_attempt
         worker.make_attempt = self._on_claim
 
     def set_own(self, run_id: str) -> None:
-        """Name the script's own run. With a key, that may be an earlier one."""
+        """Name the script's own run, which causes no warning. With an idempotency key, it may be an earlier run."""
         self._own_id = run_id
         self._warn()
 
     def _on_claim(self, worker: Worker, workflow: Workflow[..., Any], state: RunState, history: History) -> Attempt:
+        """Create an attempt, and note the top-level run above it if its run began before this script."""
         has_begun = state.epoch > 1 or state.parent is not None
         if has_begun and state.created_at < self._since:
             with worker.errors.guard("cannot tell which earlier run continues"):
@@ -41,15 +51,20 @@ class EarlierRuns:
         return self._make_attempt(worker, workflow, state, history)
 
     def _warn(self) -> None:
-        others = [run_id for run_id in self._workflow_by_run if run_id != self._own_id]
-        if self._own_id is None or not others:
+        """Log the warning and stop observing, once the script's own run and at least one other are known."""
+        other_ids = [run_id for run_id in self._workflow_by_run if run_id != self._own_id]
+        if self._own_id is None or not other_ids:
             return
         self._worker.make_attempt = self._make_attempt
-        first = f"{others[0]} of workflow {self._workflow_by_run[others[0]]!r}"
-        runs = f"1 unfinished run, {first}" if len(others) == 1 else f"{len(others)} unfinished runs, such as {first}"
+        first = f"{other_ids[0]} of workflow {self._workflow_by_run[other_ids[0]]!r}"
+        runs = (
+            f"1 unfinished run, {first}"
+            if len(other_ids) == 1
+            else f"{len(other_ids)} unfinished runs, such as {first}"
+        )
         _log.warning(
             "also continuing %s; to let a repeated script continue its run instead of starting another, "
             "start it with with_options(key=...); to end an earlier run: osp cancel %s",
             runs,
-            others[0],
+            other_ids[0],
         )

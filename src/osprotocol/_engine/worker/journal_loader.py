@@ -1,6 +1,7 @@
-"""After its claim, an attempt catches up with a long journal, or with the events since it was parked.
+"""Reads the journal of a claimed run after the commit of its claim.
 
-They are read in pages, and the event loop runs between them.
+A short journal is read in the claim's transaction. A long one would hold up that commit, so it is read here, in pages
+between which the event loop runs. A warm attempt needs only the events since its run was parked.
 """
 
 from __future__ import annotations
@@ -17,8 +18,9 @@ from osprotocol._store.rows import checksum, event_of_row
 from osprotocol.errors import CorruptDatabaseError, StoreError
 
 _PAGE = 200
+"""How many events are processed before the event loop gets a turn."""
 _REMOTE_ROWS = 10_000
-"""Rows per query where each query is a round trip, which a thread waits for."""
+"""How many rows one query reads from a database server, where each query is a round trip that a thread waits for."""
 
 
 async def catch_up(
@@ -27,7 +29,18 @@ async def catch_up(
     on_damaged: Callable[[RunState, str], None],
     on_loaded: Callable[[Attempt], Awaitable[None]],
 ) -> list[Event]:
-    """Read the events that an attempt does not know yet. Returns those that still have to be passed to it."""
+    """Read the events that an attempt does not have yet. If reading fails, the attempt loses its claim.
+
+    Args:
+        attempt: a new attempt, whose history is loaded here, or a warm one.
+        claimed: the run's state as of the claim.
+        on_damaged: called with that state and the problem if the journal is damaged.
+        on_loaded: awaited when a new attempt has loaded its whole journal.
+
+    Returns:
+        The events that the caller must still pass to the attempt: those that a warm attempt missed, and those that were
+        committed during the read.
+    """
     is_warm, missed = attempt.scheduler.root is not None, list[Event]()
     try:
         if is_warm:
@@ -51,26 +64,31 @@ async def catch_up(
 
 
 async def _read_missed(attempt: Attempt, claimed: RunState) -> list[Event]:
-    """Return the events after the last that a warm attempt knows. If that one differs, the run is replayed."""
+    """Return the events after the last one that a warm attempt has.
+
+    That last event is read again too. If the stored one differs, the attempt is discarded and the run is released for a
+    replay.
+    """
     last = attempt.journal.last
     assert last is not None, "only such attempts are kept"
     events = [event async for page in pages_of(attempt.worker, claimed, last.number) for event in page]
-    if not events or (events[0].at, events[0].type) != (last.at, last.type):  # the database has lost commits
+    # The database has lost commits that the attempt has seen.
+    if not events or (events[0].at, events[0].type) != (last.at, last.type):
         attempt.claim.release()
         attempt.eviction.fence()
     return events[1:]
 
 
 async def pages_of(host: Host, run: RunState, first: int) -> AsyncIterator[list[Event]]:
-    """Yield the events of a run from number `first` up to the last that its state knows.
+    """Yield pages of a run's events, from number `first` up to the last event of the given state.
 
     Raises:
         CorruptDatabaseError: a row does not match its checksum, or a number is missing.
         StoreError: the read failed.
     """
     while first <= run.event:
-        most = min(run.event - first + 1, _PAGE if host.store.is_local else _REMOTE_ROWS)
-        rows = await host.readers.read_small(partial(_rows, run.key, first, most), ())
+        limit = min(run.event - first + 1, _PAGE if host.store.is_local else _REMOTE_ROWS)
+        rows = await host.readers.read_small(partial(_rows, run.key, first, limit), ())
         if not rows:
             raise CorruptDatabaseError(f"journal of run {run.key}", f"records after number {first - 1} are missing")
         for start in range(0, len(rows), _PAGE):
@@ -81,13 +99,14 @@ async def pages_of(host: Host, run: RunState, first: int) -> AsyncIterator[list[
                 await asyncio.sleep(0)
 
 
-def _rows(key: int, first: int, most: int, reader: Reader) -> list[tuple[Any, ...]]:
-    return reader.rows("events_of_run", (key, first - 1, most))
+def _rows(key: int, first: int, limit: int, reader: Reader) -> list[tuple[Any, ...]]:
+    return reader.rows("events_of_run", (key, first - 1, limit))
 
 
 def _checked(key: int, number: int, row: tuple[Any, ...]) -> Event:
-    _id, _run, *columns, stored = row
+    """Return the event in a row, after verifying its checksum and that it has the expected number."""
+    _id, _run, *columns, stored_checksum = row
     event = event_of_row(columns)
-    if event.number != number or checksum(key, columns) != stored:
+    if event.number != number or checksum(key, columns) != stored_checksum:
         raise CorruptDatabaseError(f"journal of run {key}", f"record {event.number} is damaged")
     return event

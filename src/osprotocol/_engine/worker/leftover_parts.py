@@ -1,4 +1,9 @@
-"""Deletes the streamed parts of workers that stopped or died before they could do so themselves."""
+"""Deletes the streamed parts of workers that stopped or died before they could do so themselves.
+
+Parts are the live output of a step. They stay for `ENDED_PARTS_MS` after the step, so that readers can finish, and then
+their worker deletes them. A *leftover* is the range of rows that a run's finished claims still have. `Membership` calls
+the periodic sweep, on the oldest worker only.
+"""
 
 from __future__ import annotations
 
@@ -11,20 +16,21 @@ from osprotocol._store.transaction import Transaction
 
 
 class LeftoverParts:
-    """Parts have no timestamp, so each sweep deletes those that the sweep before has already seen."""
+    """Sweeps leftover parts. Parts have no timestamp, so each sweep deletes those that the previous sweep saw."""
 
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
         self._last_seen_by_run: dict[int, int] = {}
+        """The number of the last leftover row that the previous sweep saw, by run key."""
         self._swept_s = loop_s(worker.loop)
 
     def begin(self, transaction: Transaction) -> None:
-        """Note what is left when this worker registers, for its first sweep."""
+        """Note the leftovers that exist when this worker registers, so that its first sweep can delete them."""
         self._last_seen_by_run = {leftover.run: leftover.last for leftover in expired_parts.find_leftovers(transaction)}
         self._swept_s = loop_s(self._worker.loop)
 
     async def check(self) -> None:
-        """Sweep, if readers have had their time since the last sweep."""
+        """Sweep, if `ENDED_PARTS_MS` have passed since the last sweep."""
         worker = self._worker
         if loop_s(worker.loop) - self._swept_s < limits.ENDED_PARTS_MS / 1_000:
             return
@@ -33,6 +39,7 @@ class LeftoverParts:
         self._swept_s = loop_s(worker.loop)
 
     def _sweep(self, transaction: Transaction) -> dict[int, int]:
+        """Delete the leftovers that the previous sweep saw, and return the next value of `_last_seen_by_run`."""
         leftovers = expired_parts.find_leftovers(transaction)
         deletions = []
         for leftover in leftovers:

@@ -1,4 +1,10 @@
-"""Rehearses a claimed run whose code has changed, and acts on the result. The worker keeps its claim meanwhile."""
+"""Decides, with replay checks, what happens to a claimed run whose code no longer matches its journal.
+
+A *patch* is a call of `ctx.patched(name)`, which chooses between old and new code. A run without a record of the patch
+normally took the old code. But if the new code was first deployed without `ctx.patched`, the run took the new code and
+recorded no patch; that is a *late* patch. A replay check tries both ways, without any effects, and reports which
+patches it had to *assume* to match the journal. The worker keeps its claim during the check.
+"""
 
 from __future__ import annotations
 
@@ -20,60 +26,71 @@ from osprotocol.errors import StoreError
 
 
 async def settle(attempt: Attempt, difference: Difference) -> None:
-    """Record the patches with which the code fits, and release the run. If there are none, stop it."""
+    """Run a replay check for an attempt that has met a difference, and release or stop its run.
+
+    If the code matches once some records about patches are added, these are written, and the run is released for
+    another pass. Otherwise the run is stopped for the difference.
+    """
     claim = attempt.claim
     try:
         events = await _events_of(attempt.worker, claim.state)
-        found = await check_replay(attempt.worker, claim.workflow, claim.state, events)
+        trial = await check_replay(attempt.worker, claim.workflow, claim.state, events)
     except StoreError:
         claim.release()
         return
-    keeps_old_code = difference.may_replace and not found.assumed
-    entries = tuple(_old_code_markers(attempt) if keeps_old_code else _assumed_patches(attempt, found))
+    # No late patch explains the difference, and this code may replace the record. Markers then confirm the old code, so
+    # that the next pass does not need this check.
+    keeps_old_code = difference.may_replace and not trial.assumed
+    entries = tuple(_old_code_markers(attempt) if keeps_old_code else _assumed_patches(attempt, trial))
 
     def record_patches(transaction: Transaction) -> None:
         transaction.apply(claim.key, c.Record(claim.epoch, entries))
         claim.hand_over(transaction, to_others=False)
 
-    if entries and not found.differences:
+    if entries and not trial.differences:
         attempt.write_buffer.transact(record_patches)
     else:
-        stop_for(attempt.write_buffer, attempt.eviction, attempt.history, found.difference or difference)
+        stop_for(attempt.write_buffer, attempt.eviction, attempt.history, trial.difference or difference)
 
 
 def _assumed_patches(attempt: Attempt, trial: ReplayTrial) -> Iterator[c.Entry]:
-    """Yield the missing records of the patches that a rehearsal had to take."""
+    """Yield a record for each patch that the replay check assumed and that the journal lacks."""
     for position, name in trial.history.patches:
         if name in trial.assumed and (position, name) not in attempt.history.patches:
             yield c.Entry(PATCH, position, name)
 
 
 def _old_code_markers(attempt: Attempt) -> Iterator[c.Entry]:
-    """Yield the missing records which confirm that the declined patches stay false."""
+    """Yield a marker for each patch whose old code this pass took, unless the journal has that marker."""
     for name, position in attempt.cursor.declined.items():
         if not attempt.history.markers.has(position, OldCode(name)):
             yield c.Entry(PATCH, position, OldCode(name).name)
 
 
 async def find_earlier_patches(attempt: Attempt) -> None:
-    """Before a retry with other code begins, find the late patches whose new code the failed attempt took.
+    """Before a retry with changed code begins, find the late patches whose new code the failed attempt took.
+
+    The failed attempt is replayed with the present code. If it matches, the assumed patches are noted in the history of
+    the retry.
 
     Raises:
         StoreError: a journal cannot be read.
     """
     claim, worker = attempt.claim, attempt.worker
-    is_edited = any(one.completed and not attempt.caller.has_written(one) for one in attempt.history.reusable)
+    is_edited = any(record.completed and not attempt.caller.has_written(record) for record in attempt.history.reusable)
     if not (is_edited and uses_patches(claim.workflow)):
         return
     state: RunState | None = claim.state
     events = await _events_of(worker, claim.state)
-    if retries := [index for index, one in enumerate(events) if one.type == "run.retrying"]:
-        events = events[: retries[-1]]
+    # The failed attempt is in this journal, before the last retry, or else in the run from which this one was made.
+    if retry_indexes := [index for index, event in enumerate(events) if event.type == "run.retrying"]:
+        events = events[: retry_indexes[-1]]
     elif state := await worker.readers.read_small(lambda reader: reader.find(decode(claim.state.origin)["runId"])):
         events = await _events_of(worker, state)
-    if state is not None and not (found := await check_replay(worker, claim.workflow, state, events)).differences:
-        attempt.history.note_earlier_patches(found.assumed)
+    if state is not None and not (trial := await check_replay(worker, claim.workflow, state, events)).differences:
+        attempt.history.note_earlier_patches(trial.assumed)
 
 
 async def _events_of(worker: Host, run: RunState) -> list[Event]:
+    """Read the events of a run's current chapter."""
     return [event async for page in pages_of(worker, run, run.chapter) for event in page]

@@ -1,7 +1,8 @@
-"""Recognizes a retry that has ended with a failure which it only replayed, without having tried that work.
+"""Recognizes a retry that has ended with a failure that it only replayed, without executing the failed work.
 
-If one outage fails a step and then the step in its `finally` block, the retry is planned from the second failure. It
-repeats the cleanup, and then the recorded error of the first step escapes again.
+Suppose that one outage fails a step, and then also the step in its `finally` block. The retry is planned from the
+second failure. It repeats the cleanup, and then the recorded error of the first step escapes again. `Completer` uses
+this module to give such a retry another pass instead of counting it as failed.
 """
 
 from __future__ import annotations
@@ -15,10 +16,14 @@ from osprotocol._runtime.replay.records import Recorded
 
 
 def replayed_failures(attempt: Attempt, causes: Sequence[str]) -> list[Recorded]:
-    """Return the records at the positions that caused an error, if a retry has all of them from earlier attempts."""
+    """Return the records of the failures behind an error, if earlier attempts recorded all of them.
+
+    `causes` are the positions of the failed operations. The list is empty if the run is not a retry, or if this attempt
+    has executed any of these operations itself.
+    """
     state = attempt.claim.state
     if state.attempt == 1 and (state.origin is None or not is_retry(state)):
-        return []  # a fork keeps what it was told to keep
+        return []  # This is a first attempt or a fork. A fork keeps the failures that it was asked to keep.
     reused = attempt.local(ReusedRecords)
     records = [reused.get(cause) or attempt.history.recorded.get(cause) for cause in causes]
     earlier = [record for record in records if record and record.completed and record.attempt < state.attempt]

@@ -1,7 +1,8 @@
-"""Warm runs: a worker keeps the suspended code of parked runs in memory if replaying them would be slow.
+"""Keeps the suspended code of parked runs in memory if replaying them would be slow.
 
-Such a run is parked in the store like any other, and any worker may claim it. The copy is used only if the next claim
-is made here. Code with pending cleanup is never kept, so evicting a copy has no visible effect.
+Such a *warm* run is parked in the store like any other, and any worker may claim it. Its attempt stays here as a
+*copy*, which is used only if this worker makes the next claim. Code that waits inside a ``with`` or ``finally`` block,
+or has other pending cleanup, is never kept. So a copy can be evicted at any time without a visible effect.
 """
 
 from __future__ import annotations
@@ -20,34 +21,40 @@ from osprotocol.context import Context
 from osprotocol.workflow import Workflow
 
 _EVENT_BYTES = 1_024
+"""The memory that one event is estimated to need, apart from its value."""
 _BRANCH_BYTES = 8_192
+"""The memory that one suspended branch is estimated to need."""
 _WORTH_BYTES = SHORT_JOURNAL_EVENTS * _EVENT_BYTES
-"""Smaller runs are replayed in a few milliseconds."""
+"""The estimated size from which a run is kept. Smaller runs are replayed in a few milliseconds."""
 
 
 class _Copy(NamedTuple):
+    """A warm attempt, its estimated size in bytes, and the timer that evicts it."""
+
     attempt: Attempt
     size: int
     expiry: asyncio.TimerHandle
 
 
 def _size_of(attempt: Attempt) -> int:
+    """Estimate the bytes that an attempt's history needs."""
     return attempt.history.counts.size + attempt.claim.state.length * _EVENT_BYTES
 
 
 def _is_worth_keeping(attempt: Attempt) -> bool:
-    """Return whether a replay would be slow. A linger time of zero is a test that wants a replay at every wait."""
+    """Return whether a replay would be slow. Tests that want a replay at every wait set a linger time of zero."""
     return attempt.worker.linger_s > 0 and _size_of(attempt) >= _WORTH_BYTES
 
 
 class WarmRuns:
-    """The copies that one worker keeps, by run key. The oldest is evicted first.
+    """The warm attempts of one worker. At the limits on their number and size, the oldest is evicted first.
 
     Args:
         spawn: runs a coroutine that the worker awaits before it stops.
 
     Attributes:
-        size: of all copies, as `WARM_BYTES` counts it.
+        copies: the attempts by run key, oldest first.
+        size: the estimated bytes of all copies, which `WARM_BYTES` limits.
     """
 
     def __init__(self, spawn: Callable[[Coroutine[Any, Any, Any]], None]) -> None:
@@ -59,13 +66,14 @@ class WarmRuns:
         return (copy.attempt for copy in self.copies.values())
 
     def add(self, attempt: Attempt) -> bool:
-        """Keep an idle attempt if that is worthwhile and safe. Returns whether it is kept."""
+        """Keep an idle attempt if that is worthwhile and safe, and return whether it is kept."""
         if not _is_worth_keeping(attempt) or attempt.journal.last is None or attempt.diagnostics.error is not None:
             return False
         key, size = attempt.claim.key, _size_of(attempt) + len(attempt.scheduler.branches) * _BRANCH_BYTES
         if size > limits.WARM_BYTES or any(has_cleanup(code, Context) for code in attempt.scheduler.moved.values()):
             return False
-        # The loop holds even a cancelled timer for a while, with its context variables, which may have an attempt.
+        # The timer gets an empty context. The loop holds even a cancelled timer for a while, and the current context
+        # variables could keep an attempt alive.
         expiry = attempt.worker.loop.call_later(limits.WARM_MS / 1_000, self.evict, key, context=contextvars.Context())
         self.copies[key] = _Copy(attempt, size, expiry)
         self.size += size
@@ -74,27 +82,31 @@ class WarmRuns:
         return True
 
     def take(self, claimed: RunState, workflow: Workflow[..., Any]) -> Attempt | None:
-        """Return the copy of a run that was just claimed here, if it held the last claim and its code is current."""
+        """Remove and return the warm attempt of a run that was just claimed here. The run must have a copy.
+
+        If there was another claim in between, or the workflow was redefined, or the attempt is no longer usable, the
+        copy is evicted and the result is None.
+        """
         attempt = self.copies[claimed.key].attempt
         claim = attempt.claim
-        is_next = (claim.id, claim.epoch + 1) == (claimed.id, claimed.epoch)
-        if is_next and claim.workflow is workflow and not claim.is_over and attempt.diagnostics.error is None:
+        is_next_claim = (claim.id, claim.epoch + 1) == (claimed.id, claimed.epoch)
+        if is_next_claim and claim.workflow is workflow and not claim.is_over and attempt.diagnostics.error is None:
             return self._remove(claimed.key)
         self.evict(claimed.key)
         return None
 
-    def changed(self, state: RunState, worker: int | None) -> None:
+    def changed(self, state: RunState, worker_key: int | None) -> None:
         """Evict the copy of a run that has ended, or that another worker has claimed."""
-        if state.is_final or state.owner not in (None, worker):
+        if state.is_final or state.owner not in (None, worker_key):
             self.evict(state.key)
 
     def ended(self, attempt: Attempt) -> None:
-        """Evict a copy whose code was unwound, for any reason."""
+        """Evict an attempt whose code has been unwound, if it is still kept here."""
         if attempt.claim.key in self.copies and self.copies[attempt.claim.key].attempt is attempt:
             self.evict(attempt.claim.key)
 
     def evict(self, key: int) -> None:
-        """Discard a copy."""
+        """Discard the copy of a run, and unwind its code."""
         attempt = self._remove(key)
         attempt.eviction.leave(None)
         if attempt.scheduler.branches:
