@@ -1,8 +1,10 @@
-"""Declared schedules: workers store the `schedule=` of their workflows, each under the name of its workflow.
+"""Stores the schedules that workflows declare with ``schedule=``, each under the name of its workflow.
 
-Each worker lists its declarations in its row. As with deployed limits, the newest code among the living workers that
-declare a schedule decides on its rule, and code is as old as the first worker that had it. A schedule is removed by a
-worker that has its workflow without it, once no living worker declares it. So old and new code never undo each other.
+During a deploy, workers with old and new code run side by side, and must not undo each other's changes. So each worker
+lists its declarations in its row, and the newest code among the live workers that declare a schedule decides its rule.
+Code is as old as the first worker that had it, so an old worker that restarts changes nothing. A schedule is removed
+once no live worker declares it, by a worker that has the workflow without it. A schedule that was made by hand is never
+changed.
 """
 
 from __future__ import annotations
@@ -29,15 +31,25 @@ class DeclaredSchedules:
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
         self._applied: object = None
+        """The inputs of the last successful `update`, kept only to detect a change."""
         self._reported: set[str] = set()
+        """The workflows about which a warning was logged, because a schedule made by hand has their name."""
 
-    async def update(self, definitions: Mapping[str, Definition], living: Sequence[object]) -> bool:
-        """Store and remove schedules, if the workflows or the living workers have changed. Returns whether it did."""
-        situation = self._worker.key, living, definitions
-        if not self._worker.stores_schedules or situation == self._applied:
+    async def update(self, definitions: Mapping[str, Definition], live_workers: Sequence[object]) -> bool:
+        """Store and remove schedules, if the workflows or the live workers have changed since the last call.
+
+        Args:
+            definitions: this worker's workflows, by name.
+            live_workers: any description of the live workers. It is only compared with that of the last call.
+
+        Returns:
+            Whether a schedule was created or changed, so that its next tick needs a timer.
+        """
+        inputs = self._worker.key, live_workers, definitions
+        if not self._worker.stores_schedules or inputs == self._applied:
             return False
-        has_changed, shadowed = await self._worker.writer.execute(partial(_reconcile, own=definitions))
-        self._applied = situation
+        has_stored, shadowed = await self._worker.writer.execute(partial(_reconcile, definitions=definitions))
+        self._applied = inputs
         for name in sorted(shadowed - self._reported):
             _log.warning(
                 "the schedule= of workflow %r has no effect, because a schedule of that name was made by hand; "
@@ -46,49 +58,59 @@ class DeclaredSchedules:
                 name,
             )
         self._reported = shadowed
-        return has_changed
+        return has_stored
 
 
-def _reconcile(transaction: Transaction, own: Mapping[str, Definition]) -> tuple[bool, set[str]]:
-    """Return whether a schedule has changed, and the declared names that belong to schedules made by hand."""
-    names = {name for (name,) in transaction.rows("schedules_set_by", DECLARED) if name in own}
-    names |= {name for name, one in own.items() if one.schedule is not None}
+def _reconcile(transaction: Transaction, definitions: Mapping[str, Definition]) -> tuple[bool, set[str]]:
+    """Bring the declared schedules of this worker's workflows up to date.
+
+    Returns:
+        Whether a schedule was created or changed, and the names of the declarations that have no effect because a
+        schedule made by hand has the same name.
+    """
+    names = {name for (name,) in transaction.rows("schedules_set_by", DECLARED) if name in definitions}
+    names |= {name for name, definition in definitions.items() if definition.schedule is not None}
     if not names:
         return False, set()
     transaction.lock(*(f"schedule {name}" for name in sorted(names)))
     transaction.prefetch("find_schedule", ((name,) for name in names))
     workers = [(status == "alive", known_in(accepts)) for status, accepts in transaction.rows("code_of_workers")]
-    has_changed, shadowed = False, set()
+    has_stored, shadowed = False, set()
     for name in sorted(names):
         stored = next(map(Schedule._make, transaction.rows("find_schedule", name)), None)
-        rule, newest = own[name].schedule, _newest_rule(workers, name)
+        rule, newest_rule = definitions[name].schedule, _newest_rule(workers, name)
         with transaction.isolated(f"cannot store the declared schedule of workflow {name}"):
             if stored is not None and stored.set_by != DECLARED:
                 shadowed |= set() if rule is None else {name}
-            elif rule is not None and tuple(rule) == newest:
-                has_changed |= _put(transaction, name, rule, stored)
-            elif rule is None and newest is None and stored is not None:
+            elif rule is not None and tuple(rule) == newest_rule:
+                has_stored |= _put(transaction, name, rule, stored)
+            elif rule is None and newest_rule is None and stored is not None:
                 schedules.change(transaction, name, "delete", DECLARED, None)
-    return has_changed, shadowed
+    return has_stored, shadowed
 
 
 def _newest_rule(workers: list[tuple[bool, dict[str, Definition]]], workflow: str) -> tuple[str, ...] | None:
-    """Return the rule and zone in the newest living code that declares one. `workers` are in the order of joining."""
-    is_alive: dict[tuple[str, tuple[str, ...]], bool] = {}
-    for alive, definitions in workers:
-        one = definitions.get(workflow)
-        if one is not None and one.schedule is not None:
-            version = one.code, tuple(one.schedule)
-            is_alive[version] = is_alive.get(version, False) or alive
-    return next((rule for (_, rule), alive in reversed(is_alive.items()) if alive), None)
+    """Return the rule and zone of the newest live code that declares a schedule for a workflow, or None.
+
+    `workers` has whether each worker is alive, and its definitions. It includes ended workers, in the order of joining.
+    """
+    is_alive_by_version: dict[tuple[str, tuple[str, ...]], bool] = {}
+    for is_alive, definitions in workers:
+        definition = definitions.get(workflow)
+        if definition is not None and definition.schedule is not None:
+            version = definition.code, tuple(definition.schedule)
+            # An update keeps a key's place in the dict, so the versions stay in the order of their first workers.
+            is_alive_by_version[version] = is_alive_by_version.get(version, False) or is_alive
+    return next((rule for (_, rule), is_alive in reversed(is_alive_by_version.items()) if is_alive), None)
 
 
 def _put(transaction: Transaction, name: str, rule: Sequence[str], stored: Schedule | None) -> bool:
-    """Store a schedule unless it is there already. Returns whether it did."""
+    """Store a schedule unless it has this rule and zone already, and return whether it was stored."""
     text, zone = rule
     if stored is not None and (stored.rule, stored.zone) == (text, zone):
         return False
-    find_workflow(name).parameters.dump((), {})  # defaults that cannot be stored are an error now, not at each tick
+    # If the workflow's default arguments cannot be stored, this raises now, and not at each tick.
+    find_workflow(name).parameters.dump((), {})
     new = NewSchedule(name, text, zone, "skip", name, b"{}", no_options())
     schedules.put(transaction, schedules.new_schedule(new, transaction.now), DECLARED, None)
     return True

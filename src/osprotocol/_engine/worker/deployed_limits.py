@@ -1,8 +1,14 @@
-"""Deployed limits: a change of a workflow's limit also applies to its existing runs.
+"""Applies a change of a workflow's ``limit=`` to the runs that already exist.
 
-Each worker lists its limits in its row. The newest code among the living workers decides, and code is as old as the
-first worker that had it, so an old worker that restarts changes nothing. The result is a setting, which every process
-reads when it admits runs. Runs are rewritten only if they move to another queue, or gain or lose a slot while running.
+During a deploy, workers with old and new code run side by side, so they must agree on one *deployed* limit. Each worker
+lists its limits in its row, and the newest code among the live workers decides. Code is as old as the first worker that
+had it, so an old worker that restarts changes nothing. The result is stored as a setting, which every process reads
+when it admits runs.
+
+A limit has a *quota* (how many runs at once, and how many starts per period) and a *source* (a digest of the code that
+chooses a run's queue). In this file, a *queue* is the queue of a limit, `RunState.line`, and not a queue of workers. A
+run is rewritten only if it moves to another queue, or gains or loses a slot while it is running. A run whose start
+passed its own limit is never changed.
 """
 
 from __future__ import annotations
@@ -28,7 +34,7 @@ _AT_ONCE = 250
 
 
 class _WorkerLimits(NamedTuple):
-    """A decoded row of the query ``limits_of_workers``."""
+    """A decoded row of the query ``limits_of_workers``: the code and the limits of one live or ended worker."""
 
     status: str
     code_by_workflow: dict[str, Any]
@@ -36,7 +42,7 @@ class _WorkerLimits(NamedTuple):
 
 
 def declared(workflow: Workflow[..., Any]) -> Deployed:
-    """Return the limit that the code of a workflow declares."""
+    """Return the limit that a workflow declares in this process; an empty `Deployed` if it declares none."""
     limit = workflow.options.limit
     if limit is None:
         return Deployed()
@@ -49,35 +55,48 @@ class DeployedLimits:
     def __init__(self, writer: Writer) -> None:
         self._writer = writer
         self._published: dict[str, Limit] = {}
+        """The limits that this worker last published, by workflow."""
         self._applied: object = None
+        """The inputs of the last successful `update`, kept only to detect a change; None forces the next update."""
 
     def is_outdated(self, workflow: str) -> bool:
         """Return whether a workflow was defined with another limit since this process published its limits."""
-        known = known_workflows().get(workflow)
-        return known is not None and known.options.limit is not self._published.get(workflow)
+        definition = known_workflows().get(workflow)
+        return definition is not None and definition.options.limit is not self._published.get(workflow)
 
-    def publish(self, worker: int) -> None:
-        """Publish the limits of this process ahead of what it commits next. The next `update` applies them."""
+    def publish(self, worker_key: int) -> None:
+        """Queue the publication of this process's limits, so that they apply to whatever it commits next.
+
+        Existing runs are not moved until the next `update`.
+        """
         self._published, self._applied = _own_limits(), None
-        self._writer.put(FunctionOperation(partial(_publish, worker=worker, workflows=dict(known_workflows()))))
+        self._writer.put(FunctionOperation(partial(_publish, worker_key=worker_key, workflows=dict(known_workflows()))))
 
-    async def update(self, worker: int, living: Sequence[object]) -> None:
-        """Publish the limits of this process and apply the newest, if they or the living workers have changed."""
+    async def update(self, worker_key: int, live_workers: Sequence[object]) -> None:
+        """Publish this process's limits, and apply to existing runs each changed limit for which its code is newest.
+
+        Nothing happens unless the limits or the live workers have changed since the last call. `live_workers` is used
+        only for that comparison.
+        """
         workflows, self._published = dict(known_workflows()), _own_limits()
-        situation = worker, living, self._published
-        if situation != self._applied:
-            changed = await self._writer.execute(partial(_publish, worker=worker, workflows=workflows))
+        inputs = worker_key, live_workers, self._published
+        if inputs != self._applied:
+            changed = await self._writer.execute(partial(_publish, worker_key=worker_key, workflows=workflows))
             if changed:
                 await self._apply({name: workflows[name] for name in changed})
-            self._applied = situation
+            self._applied = inputs
 
     async def _apply(self, workflows: Mapping[str, Workflow[..., Any]]) -> None:
-        """Move the runs of all workflows together, as they may share a queue: running runs first, then by age."""
+        """Move existing runs to their new queues, and then admit the runs for which the new limits have room.
+
+        All workflows are handled together, because they may share a queue. Runs that have begun move first, and then
+        the others by age.
+        """
         for has_begun in (True, False):
             key: int | None = 0
             while key is not None:
-                some = partial(_move_some, workflows=workflows, has_begun=has_begun, after=key)
-                key = await self._writer.execute(some)
+                move_batch = partial(_move_some, workflows=workflows, has_begun=has_begun, after=key)
+                key = await self._writer.execute(move_batch)
         for workflow in workflows.values():
             queue: str | None = ""
             while queue is not None:
@@ -85,54 +104,83 @@ class DeployedLimits:
 
 
 def _own_limits() -> dict[str, Limit]:
-    return {name: one.options.limit for name, one in known_workflows().items() if one.options.limit is not None}
+    return {
+        name: workflow.options.limit
+        for name, workflow in known_workflows().items()
+        if workflow.options.limit is not None
+    }
 
 
-def _publish(transaction: Transaction, worker: int, workflows: Mapping[str, Workflow[..., Any]]) -> list[str]:
-    """Store the limits of a worker. Returns the workflows whose runs it has to bring up to date."""
-    own = {name: declared(one) for name, one in workflows.items() if one.options.limit is not None}
+def _publish(transaction: Transaction, worker_key: int, workflows: Mapping[str, Workflow[..., Any]]) -> list[str]:
+    """Store a worker's limits in its row, and deploy each changed limit for which its code is the newest.
+
+    Returns:
+        The names of the workflows whose runs this worker must now bring up to date.
+    """
+    own_limits = {
+        name: declared(workflow) for name, workflow in workflows.items() if workflow.options.limit is not None
+    }
     transaction.lock("deployed limits")
-    transaction.execute("put_worker_limits", worker, encode(own))
+    transaction.execute("put_worker_limits", worker_key, encode(own_limits))
     settings = {name.removeprefix(SETTING): value for name, value in transaction.rows("deployed_limits")}
-    queued = [name for (name,) in transaction.rows("workflows_in_line") if name not in settings]
+    limited_without_setting = [name for (name,) in transaction.rows("workflows_in_line") if name not in settings]
     changed = [
         name
-        for name in dict.fromkeys((*own, *settings, *queued))
+        for name in dict.fromkeys((*own_limits, *settings, *limited_without_setting))
         if name in workflows and settings.get(name) != _setting(declared(workflows[name]), is_applied=True)
     ]
     workers = [
         _WorkerLimits(status, decode_or(code, dict, {}), decode_or(limits, dict, {}))
         for status, code, limits in (transaction.rows("limits_of_workers") if changed else ())
     ]
-    newest = [name for name in changed if _newest(workers, name) == encode(own.get(name))]
-    for name in newest:
+    to_deploy = [name for name in changed if _newest(workers, name) == encode(own_limits.get(name))]
+    for name in to_deploy:
         transaction.execute("put_setting", SETTING + name, _setting(declared(workflows[name]), is_applied=False))
-    return newest
+    return to_deploy
 
 
 def _setting(limit: Deployed, *, is_applied: bool) -> str:
-    """Return the JSON of a limit's setting. Until it is marked as applied, each worker that joins continues that."""
+    """Return the JSON of the setting that stores a deployed limit.
+
+    `is_applied` becomes True once all existing runs are up to date. Until then, each worker that joins with this limit
+    continues that work, so it survives a crash.
+    """
     return encode({"source": limit.source, "quota": list(limit.quota), "applied": is_applied})
 
 
 def _newest(workers: list[_WorkerLimits], workflow: str) -> str | None:
-    """Return the JSON of the limit in a workflow's newest living code. `workers` are in the order of joining."""
-    is_alive: dict[tuple[str, str], bool] = {}
+    """Return the JSON of the limit in a workflow's newest live code; None if no live worker has the workflow.
+
+    `workers` must be in the order of joining. Code without a limit yields the JSON ``null``.
+    """
+    is_alive_by_version: dict[tuple[str, str], bool] = {}
     for worker in workers:
         if workflow in worker.code_by_workflow:
             version = encode(worker.code_by_workflow[workflow]), encode(worker.limit_by_workflow.get(workflow))
-            is_alive[version] = is_alive.get(version, False) or worker.status == "alive"
-    return next((limit for (_, limit), alive in reversed(is_alive.items()) if alive), None)
+            # An update keeps a key's place in the dict, so the versions stay in the order of their first workers.
+            is_alive_by_version[version] = is_alive_by_version.get(version, False) or worker.status == "alive"
+    return next((limit for (_, limit), is_alive in reversed(is_alive_by_version.items()) if is_alive), None)
 
 
 def _is_deployed(transaction: Transaction, workflow: Workflow[..., Any]) -> bool:
+    """Return whether the limit that a workflow declares in this process is the deployed one."""
     return admission.deployed_limit(admission.rows_in(transaction), workflow.name) == declared(workflow)
 
 
 def _move_some(
     transaction: Transaction, workflows: Mapping[str, Workflow[..., Any]], has_begun: bool, after: int
 ) -> int | None:
-    """Move a batch of unfinished runs to the queues of their workflow's limit. Returns the key to continue after."""
+    """Move a batch of unfinished runs to the queues of their workflow's deployed limit.
+
+    Args:
+        transaction: the transaction to write in.
+        workflows: the workflows whose limits have changed, by name.
+        has_begun: whether to handle the runs that have begun, or those that have not.
+        after: the run key after which the batch begins.
+
+    Returns:
+        The value of `after` for the next batch; None after the last batch.
+    """
     rows = transaction.rows("limits_of_unfinished", after, int(has_begun), _AT_ONCE)
     names = workflows.keys() & {name for _, name, *_ in rows}
     limit_by_name = {name: declared(workflows[name]) for name in names if _is_deployed(transaction, workflows[name])}
@@ -147,15 +195,23 @@ def _move_some(
 
 
 def _gains_or_loses_slot(policy: str, deployed: Quota) -> bool:
-    """Return whether only one of the quotas has slots. A run's own says if it keeps one for its stopped work."""
+    """Return whether exactly one of a run's stored quota and the deployed quota limits concurrency.
+
+    The run must then be rewritten, because its stored quota decides whether it keeps a slot for stopped work that is
+    still executing.
+    """
     try:
         return (parse_policy(policy).quota.runs is None) != (deployed.runs is None)
     except CorruptDatabaseError:
-        return True  # `_move` reports the damage, and the other runs continue
+        return True  # `_move` reports the damage, and the other runs continue.
 
 
 def _fill_some(transaction: Transaction, workflow: Workflow[..., Any], after: str) -> str | None:
-    """Make this commit admit the runs of a batch of queues. Returns the queue to continue after."""
+    """Make this commit admit runs from a batch of a workflow's queues. The last batch marks the limit as applied.
+
+    Returns:
+        The queue to continue after; None after the last batch, or if another limit has been deployed meanwhile.
+    """
     transaction.lock("deployed limits")
     if not _is_deployed(transaction, workflow):
         return None
@@ -168,10 +224,13 @@ def _fill_some(transaction: Transaction, workflow: Workflow[..., Any], after: st
 
 
 def requeue(transaction: Transaction, workflow: Workflow[..., Any], key: int) -> bool:
-    """Queue a run again, before it begins, if it was admitted under another limit than the deployed one.
+    """Queue a run again before it begins, if it was admitted under another limit than the deployed one.
 
-    Old code may have started it, or it is the retry of an old run. Returns whether it was queued again. If it is still
-    ready, the next commit claims it, after older runs.
+    `Claimer` calls this before each claim. Old code may have started the run, or it may be the retry of an old run.
+
+    Returns:
+        Whether the run was queued again, and so must not be claimed now. If it is still ready, the next commit claims
+        it, after older runs.
     """
     state = transaction.state(key)
     if state.attempt or (state.line is None and workflow.options.limit is None):
@@ -186,32 +245,39 @@ def requeue(transaction: Transaction, workflow: Workflow[..., Any], key: int) ->
 
 
 def _move(transaction: Transaction, workflow: Workflow[..., Any], key: int, *, for_quota: bool = False) -> None:
-    """Put a run under the limit of its workflow. It keeps its limit if that fails, as the user's key function may.
+    """Put a run under the limit that its workflow declares.
 
-    A run that is in the right queue is left alone, unless `for_quota` is set and its quota is outdated.
+    The run keeps its old limit if that fails, as the user's key function may. A run that is already in the right queue
+    is left alone, unless `for_quota` is set and its quota is outdated.
     """
     with transaction.isolated(f"a run of workflow {workflow.name} keeps its old limit"):
         state, limit, deployed = transaction.state(key), workflow.options.limit, declared(workflow)
         queue = None if limit is None else admission.queue_of(workflow, _input_for_key(transaction, key, limit), limit)
-        # Earlier releases stored no source. A limit outside the workflow's queue came with the start.
-        is_respelled = "{" in (queue or "") and sorted(queue or "") == sorted(state.line or "")  # an unsorted set
-        is_own = state.limit_source is None and state.line not in (None, queue) and not is_respelled
+        # Earlier releases stored no source. Such a run is taken to have its own limit if it is in another queue than
+        # the workflow's. The exception is a name with the same characters in another order, which comes from a key with
+        # an unsorted set.
+        is_respelled = "{" in (queue or "") and sorted(queue or "") == sorted(state.line or "")
+        has_own_limit = state.limit_source is None and state.line not in (None, queue) and not is_respelled
         queue = admission.queue_of_child(transaction, queue, state.parent)
-        stays = state.limit_source is not None and state.line == queue
+        is_in_right_queue = state.limit_source is not None and state.line == queue
         is_outdated = for_quota and parse_policy(state.policy).quota != deployed.quota
-        if state.is_final or is_own or (stays and not is_outdated):
+        if state.is_final or has_own_limit or (is_in_right_queue and not is_outdated):
             return
         admission.lock_all(transaction, filter(None, (state.line, queue)))
         transaction.apply(key, c.ChangeLimit(queue, *deployed))
 
 
 def _input_for_key(transaction: Transaction, key: int, limit: Limit) -> bytes:
-    """Return the input of a run if the limit's key needs it. A run that this commit starts is not stored yet."""
+    """Return a run's input for the limit's key function, or JSON ``null`` if the limit has no such function."""
     if limit.key_of is None:
         return b"null"
-    fresh = next((one.events[0] for one in transaction.altered if one.is_new and one.state.key == key), None)
+    # A run that this transaction starts is not stored yet, so its input comes from its first event.
+    start_event = next(
+        (dirty_run.events[0] for dirty_run in transaction.altered if dirty_run.is_new and dirty_run.state.key == key),
+        None,
+    )
     rows = admission.rows_in(transaction)
-    data = read_input(rows, key) if fresh is None else input_in(rows, fresh)
+    data = read_input(rows, key) if start_event is None else input_in(rows, start_event)
     if data is None:
         raise RunNotFoundError(str(key))
     return data

@@ -1,4 +1,13 @@
-"""A worker's membership in a store: registration, heartbeats, and reaping dead workers."""
+"""A worker's membership in a database: its registration, its heartbeats, and the recovery of dead workers' runs.
+
+Each worker has a row in the table ``workers``, which tells the others, its *peers*, what code it has. The store's
+`Liveness` says which of them are alive. To *reap* a worker is to mark its row as ended and release its runs and slots;
+any process does this when it finds a dead worker. To *evict* a worker is to reap it on an operator's request, even if
+it is alive. An evicted worker abandons its attempts and registers again under a new key.
+
+The periodic check in this module also drives the worker's other housekeeping: deployed limits, declared schedules,
+alerts, leftover parts and the detection of starved runs.
+"""
 
 from __future__ import annotations
 
@@ -42,15 +51,22 @@ from osprotocol.errors import AmbiguousRunIdError, WorkerNotFoundError
 
 _log = logging.getLogger("osprotocol")
 _TAKEOVER_S = 0.5
+"""The interval of the periodic check while there are other workers, and of the retries of a registration."""
 _ALONE_S = 1.0
+"""The interval of the periodic check while this is the only worker."""
 _HEARTBEAT_US = 2 * US_PER_S
+"""The interval of the heartbeats of a worker that has runs."""
 
 
 class Membership:
     """Registers this process as a worker, sends its heartbeats, and releases the runs of dead workers.
 
     Args:
-        on_check: called after each periodic check of the other workers, with whether this one is the oldest.
+        on_check: awaited in each periodic check, with whether this is the oldest live worker. Jobs that only one worker
+            should do fall to the oldest.
+
+    Attributes:
+        worker_id: the id that people see. Each registration makes a new one; None before the first.
     """
 
     def __init__(self, worker: Worker, on_check: Callable[[bool], Awaitable[None]]) -> None:
@@ -61,30 +77,42 @@ class Membership:
         self._on_check = on_check
         self.worker_id: str | None = None
         self._registered: int | None = None
+        """The worker key that is registered with `Liveness`, if any."""
         self._handle: asyncio.TimerHandle | None = None
+        """The timer of the next periodic check."""
         self._seen_at = 0
+        """When the last heartbeat was sent."""
         self._abandoned = 0
+        """The number of abandoned threads that the last heartbeat reported."""
         self._has_reported_use = False
         self._definitions: dict[str, Definition] = {}
+        """The workflows as they are published in the worker's row."""
         self._current_definitions = WorkflowCache(lambda _: own_definitions(worker))
         self._peer_facts: list[Any] = []
+        """What `Claimer` depends on of each peer, as of the last change. It is kept only to detect the next change."""
         self._namesakes: set[tuple[str, str]] = set()
+        """The pairs of workflow name and a peer's module about which `_warn_of_namesakes` has warned."""
         self._living: list[Peer] = []
+        """The live workers, including this one, oldest first."""
         self._revision: int | None = None
+        """The `Liveness.revision` at which the workers were last read; None makes the next check read them."""
         self._is_checking = False
         self._limits = DeployedLimits(worker.writer)
         self._schedules = DeclaredSchedules(worker)
         self._starvation_detector = StarvationDetector(worker)
         self._leftover_parts = LeftoverParts(worker)
         self._obeyed: str | None = None
+        """The `Pauses.version` that this worker has applied. It is published, so that whoever pauses can see the pause
+        take effect."""
         self._stopped = False
         self._celery: str | None = None
+        """The JSON description of the Celery worker in this process, if there is one."""
         self._is_celery_silent: Callable[[], bool] = lambda: False
         worker.claimer.on_evicted = self._evicted
         worker.claimer.on_pauses_changed = self._obey_pauses
 
     async def join(self) -> None:
-        """Register this process, and release the runs of dead workers."""
+        """Register this process as a new worker, release the runs of dead workers, and begin to claim runs."""
         worker_id = self.worker_id = self._worker.ids.run_id(self._clock.now())
         name = f"{socket.gethostname()}:{os.getpid()}"
         self._definitions = own_definitions(self._worker)
@@ -103,8 +131,10 @@ class Membership:
             if self._celery is not None:
                 transaction.execute("set_worker_celery", key, self._celery)
             transaction.execute("touch_worker", key, now, abandoned, capacity)
+            # The transaction may be repeated, and an earlier try may have registered another key.
             self._unregister()
-            self._store.liveness.register(key)  # before others can see the row and check its liveness
+            # This must precede the commit. Otherwise other workers could see the row and take this worker for dead.
+            self._store.liveness.register(key)
             self._registered = key
             return key
 
@@ -112,13 +142,16 @@ class Membership:
             self._worker.key = await self._writer.execute(register)
             self._store.owned.set_worker(self._worker.key)
             self._revision = None
-            self._worker.step_limits.restate_slots(self._worker.key)  # before those of its earlier row are freed
+            # After an eviction, the slots that steps still hold must move to the new row before those of the old row
+            # are freed.
+            self._worker.step_limits.restate_slots(self._worker.key)
             await self._reap_dead()
+            # In a restored backup, the unfinished runs must be held before any is claimed.
             if await _query(self._store, self._writer, "find_setting", restore.MARK):
                 while await self._writer.execute(restore.hold_unfinished_runs):
                     pass
         except BaseException:
-            self._unregister()  # another try registers a new worker
+            self._unregister()  # Another try registers a new worker.
             raise
         publish_secrets(self._worker)
         self._worker.accepts = True
@@ -132,7 +165,10 @@ class Membership:
         self._schedule_check()
 
     async def add_celery(self, description: dict[str, Any], is_silent: Callable[[], bool]) -> None:
-        """Publish what Celery's worker says of itself. While that is silent, this worker sends no heartbeats."""
+        """Publish the description of the Celery worker in this process.
+
+        While `is_silent` returns True, this worker sends no heartbeats, so it is reported as blocked too.
+        """
         self._celery, self._is_celery_silent = encode(description), is_silent
         self._write("set_worker_celery", self._celery)
         await self._writer.drain()
@@ -157,11 +193,13 @@ class Membership:
             self._check()
 
     def _check(self) -> None:
+        """Start the periodic check now, unless one is in progress."""
         if not self._is_checking:
             self._is_checking = True
             self._worker.tasks.spawn(self._check_once())
 
     async def _check_once(self) -> None:
+        """Send a heartbeat, reap dead workers, do the periodic housekeeping, and schedule the next check."""
         try:
             self._store.check_file()
             self._beat()
@@ -181,13 +219,18 @@ class Membership:
             self._schedule_check()
 
     def _beat(self) -> None:
-        """Send a heartbeat from the event loop. When these stop, other processes report the worker as blocked."""
+        """Send a heartbeat if one is due.
+
+        These heartbeats come from the event loop. When they stop, other processes report the worker as blocked, but
+        only `Liveness` decides whether it is dead.
+        """
         if self._is_celery_silent():
             return
         now, abandoned = self._clock.now(), len(self._worker.threads.abandoned)
-        is_busy = self._worker.attempts or self._has_reported_use  # one more heartbeat says that it has become idle
-        pause_us = _HEARTBEAT_US if is_busy else limits.IDLE_HEARTBEAT_MS * US_PER_MS
-        if abs(now - self._seen_at) > pause_us or abandoned != self._abandoned:
+        # After the last run, one more prompt heartbeat reports that the worker has become idle.
+        is_busy = self._worker.attempts or self._has_reported_use
+        interval_us = _HEARTBEAT_US if is_busy else limits.IDLE_HEARTBEAT_MS * US_PER_MS
+        if abs(now - self._seen_at) > interval_us or abandoned != self._abandoned:
             self._seen_at, self._abandoned = now, abandoned
             self._write("touch_worker", now, abandoned, self._report_capacity())
 
@@ -204,7 +247,7 @@ class Membership:
         return capacity.format()
 
     def _publish_workflows(self) -> None:
-        """Publish the workflows that were defined since the last check: runs may be waiting for exactly those."""
+        """Publish the workflows that were defined since the last check, and look for runs that waited for them."""
         definitions = self._current_definitions.get(self._worker.stores_schedules, self._worker.claimer.selected)
         if definitions != self._definitions:
             self._definitions = definitions
@@ -216,6 +259,7 @@ class Membership:
             wake_for_messages(self._worker)
 
     def _describe(self) -> None:
+        """Write the worker's workflows, its starved runs and the version of its pauses to its row."""
         selected = self._worker.claimer.selected
         self._write(
             "describe_worker",
@@ -223,13 +267,18 @@ class Membership:
         )
 
     def _obey_pauses(self) -> None:
+        """Apply changed pauses to the worker's runs, and confirm that in the worker's row."""
         if not self._stopped:
             self._obeyed = self._worker.claimer.pauses.version
             self._worker.obey_pauses()
             self._describe()
 
     def _notice_pauses(self) -> None:
-        """Let a worker that commits nothing see a pause or its end. On a server, these change the `revision`."""
+        """Make `Claimer` read the pauses if they may have changed, since an idle worker commits nothing that would.
+
+        On SQLite, comparing them first is cheap. On a server, this is called only when `Liveness.revision` has changed,
+        which a pause or its end causes.
+        """
         with self._worker.errors.guard("cannot read which queues and workflows are paused"):
             if (
                 not self._store.is_local
@@ -238,6 +287,7 @@ class Membership:
                 self._worker.claimer.reread_pauses()
 
     def _write(self, query: str, *values: int | str) -> None:
+        """Queue a named query that updates this worker's row, without waiting for the commit."""
         key = self._worker.key
         self._writer.put(FunctionOperation(lambda transaction: transaction.execute(query, key, *values)))
 
@@ -249,36 +299,43 @@ class Membership:
             self._revision = revision
         if self._worker.key is not None and not self._stopped:
             await self._limits.update(self._worker.key, [(peer.key, peer.workflows) for peer in self._living])
-            living = [(peer.key, peer.accepts) for peer in self._living]
-            if await self._schedules.update(self._definitions, living) and self._worker.accepts:
-                self._worker.on_joined()  # sets the timer for the next tick
+            worker_facts = [(peer.key, peer.accepts) for peer in self._living]
+            if await self._schedules.update(self._definitions, worker_facts) and self._worker.accepts:
+                self._worker.on_joined()  # This sets the timer for the schedule's next tick.
 
-    def _update_peers(self, living: list[Peer]) -> None:
-        has_lost_peer = not {peer.key for peer in self._living} <= {peer.key for peer in living}
-        if has_lost_peer and living and living[0].key == self._worker.key:
-            self._worker.step_limits.review()  # the code that has left may have set their numbers
-        self._living, now = living, self._clock.now()
-        peers = [peer for peer in living if peer.key != self._worker.key]
+    def _update_peers(self, live_workers: list[Peer]) -> None:
+        """Remember the live workers, and notify `Claimer` if the other workers or their code have changed."""
+        has_lost_peer = not {peer.key for peer in self._living} <= {peer.key for peer in live_workers}
+        if has_lost_peer and live_workers and live_workers[0].key == self._worker.key:
+            # The limits of some steps may have come from the code of the worker that has left.
+            self._worker.step_limits.review()
+        self._living, now = live_workers, self._clock.now()
+        peers = [peer for peer in live_workers if peer.key != self._worker.key]
         peer_facts = [(peer.key, peer.workflows, peer.accepts, peer.takes_runs(now)) for peer in peers]
         if peer_facts != self._peer_facts:
             self._peer_facts = peer_facts
-            other_codes = self._worker.claimer.other_codes
+            previous_versions = self._worker.claimer.other_codes
             self._worker.claimer.on_peers_changed([peer for peer in peers if peer.takes_runs(now)])
-            if other_codes != self._worker.claimer.other_codes:
+            if previous_versions != self._worker.claimer.other_codes:
                 wake_for_messages(self._worker)
             self._warn_of_namesakes(peers)
 
     def _warn_of_namesakes(self, peers: list[Peer]) -> None:
-        declared = {(name, one.module) for peer in peers for name, one in known_in(peer.accepts).items()}
-        for name, theirs in sorted(declared - self._namesakes):
-            ours = self._definitions[name].module if name in self._definitions else ""
-            # One file has a shorter name when it runs as a script.
-            if ours and theirs and not (f".{ours}".endswith(f".{theirs}") or f".{theirs}".endswith(f".{ours}")):
-                self._namesakes.add((name, theirs))
+        """Warn once if a peer has a workflow of the same name in another module, as two applications might."""
+        declared = {(name, definition.module) for peer in peers for name, definition in known_in(peer.accepts).items()}
+        for name, peer_module in sorted(declared - self._namesakes):
+            own_module = self._definitions[name].module if name in self._definitions else ""
+            # A module has a shorter name when it runs as a script, so ``tasks`` and ``app.tasks`` count as the same.
+            if (
+                own_module
+                and peer_module
+                and not (f".{own_module}".endswith(f".{peer_module}") or f".{peer_module}".endswith(f".{own_module}"))
+            ):
+                self._namesakes.add((name, peer_module))
                 _log.warning(
                     "%r is declared in module %s here, and in %s by another worker, but both count as one workflow; "
                     "unless it has only moved, rename one, or use one schema per application (on SQLite, one file)",
-                    *(name, ours, theirs),
+                    *(name, own_module, peer_module),
                 )
 
     def before_start(self, workflow: str) -> None:
@@ -288,14 +345,17 @@ class Membership:
             self._limits.publish(self._worker.key)
 
     def start_over(self) -> None:
-        """Give up all runs, so that they continue from what is stored, and register again as a new worker."""
+        """Give up all runs, so that they continue from what is stored, and register again as a new worker.
+
+        This is needed after a failover that has lost commits, when the attempts in memory may be ahead of the database.
+        """
         if self._worker.accepts:
             self._worker.accepts = False
             self._worker.warm.clear()
             self._evicted()
 
     def _evicted(self) -> None:
-        """Fence all attempts, because another process took their runs, and register again as a new worker."""
+        """Fence all attempts, because their runs were taken from this worker, and register again as a new worker."""
         for attempt in list(self._worker.attempts.values()):
             attempt.eviction.fence()
         self._unregister()
@@ -313,17 +373,18 @@ class Membership:
                 await asyncio.sleep(_TAKEOVER_S)
 
     def stop_checks(self) -> None:
-        """Stop the periodic checks: their unawaited writes would keep a hanging store busy forever."""
+        """Stop the periodic checks. Nothing awaits their writes, which would keep a hanging store busy forever."""
         self._stopped = True
         if self._handle is not None:
             self._handle.cancel()
 
     async def leave(self) -> None:
-        """Record that this worker has stopped."""
+        """Record that this worker has stopped, and release the runs that it still owns."""
         self.stop_checks()
         key = self._worker.key
         if key is not None:
-            with self._worker.errors.guard("cannot record that this worker stopped"):  # releasing the lock shows it too
+            # If this fails, other workers still notice the stop once the worker is unregistered below.
+            with self._worker.errors.guard("cannot record that this worker stopped"):
                 await self._writer.execute(lambda transaction: reap(transaction, key, self._clock.now(), "stopped"))
         self._unregister()
 
@@ -335,57 +396,73 @@ async def _query(store: Store, writer: Writer, query: str, *arguments: object) -
     return await writer.execute(lambda transaction: transaction.rows(query, *arguments))
 
 
-async def reap_dead(store: Store, writer: Writer, me: int | None) -> list[Peer]:
-    """Make the runs of dead workers claimable, and return the living workers. `me` is this process's worker."""
+async def reap_dead(store: Store, writer: Writer, own_key: int | None) -> list[Peer]:
+    """Release the runs of dead workers, and return the live workers, oldest first.
+
+    `own_key` is this process's worker, which always counts as alive; None if the process is only a client.
+    """
     orphans, workers = await _query(store, writer, "orphans"), await _query(store, writer, "living_workers")
-    living, dead = [], [(key, 0) for (key,) in orphans]
+    # An orphan is a worker that still owns runs or slots, although its row is not marked as alive.
+    live_workers, dead = [], [(key, 0) for (key,) in orphans]
     for peer in map(Peer._make, workers):
-        if peer.key == me or store.liveness.is_alive(peer.key):
-            living.append(peer)
+        if peer.key == own_key or store.liveness.is_alive(peer.key):
+            live_workers.append(peer)
         else:
             dead.append((peer.key, peer.seen_at))
     for key, last_seen in dead:
         with writer.errors.guard(f"cannot take over the runs of the worker in row {key}", unless=is_outage):
             await writer.execute(partial(reap, key=key, last_seen=last_seen, status="dead"))
-    return living
+    return live_workers
 
 
 async def evict(store: Store, writer: Writer, readers: ReaderPool, worker_id: str, by: str) -> int:
-    """Take all runs away from the worker with this id, which may be shortened. Returns their number."""
+    """Take all runs away from the worker with this id, which may be shortened, and return their number.
+
+    `by` is the actor for the audit record, unless the context names one.
+    """
     rows = await readers.read_small(lambda reader: reader.rows("worker_by_id", (worker_id,)) if worker_id else [])
     if len(rows) > 1:
         raise AmbiguousRunIdError(worker_id, tuple(full_id for _, full_id, _ in rows))
     if not rows:
         raise WorkerNotFoundError(worker_id)
     [(key, full_id, seen_at)] = rows
-    who = acting.get()
+    actor = acting.get()
 
     def reap_evicted(transaction: Transaction) -> int:
-        transaction.check_reply(who)
+        transaction.check_reply(actor)
         count = reap(transaction, key, seen_at, "evicted")
-        store.worker_status_check.request()  # it may be this process's own worker, which has to notice
-        transaction.audit("worker.evict", who, None, {"worker": full_id, "runs": count}, by=by)
+        store.worker_status_check.request()  # The evicted worker may be this process's own, which has to notice.
+        transaction.audit("worker.evict", actor, None, {"worker": full_id, "runs": count}, by=by)
         return count
 
     return await writer.execute(reap_evicted, force_sync=True)
 
 
 def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int:
-    """Mark a worker as gone, and make its runs claimable. Returns their number."""
+    """Mark a worker as ended, release its runs and the slots of its steps, and return the number of runs.
+
+    Args:
+        transaction: the transaction to write in.
+        key: the key of the worker.
+        last_seen: the worker's last heartbeat, or 0 if that is unknown.
+        status: ``dead``, ``stopped`` or ``evicted``. A worker that died while it was stopping counts as stopped, and
+            its runs are not charged with a crash.
+    """
     was_stopping = bool(transaction.rows("stopping_worker", key))
     if transaction.rows("worker_status", key) == [("alive",)]:
         ended_as = "stopped" if was_stopping and status == "dead" else status
         transaction.execute("end_worker", key, ended_as, transaction.now)
-    claimed = [state.key for state in transaction.states() if state.owner == key]
-    expired_parts.delete_overdue(transaction)  # a script may never live long enough for a sweep
-    held = list(dict.fromkeys((*transaction.keys("owned_runs", key), *claimed)))
+    # The query below cannot see the claims that this same transaction has made.
+    uncommitted_keys = [state.key for state in transaction.states() if state.owner == key]
+    expired_parts.delete_overdue(transaction)  # A script may never live long enough for the sweep of `LeftoverParts`.
+    owned_keys = list(dict.fromkeys((*transaction.keys("owned_runs", key), *uncommitted_keys)))
 
-    def release(transaction: Transaction, run: int) -> None:
-        worked = max(last_seen, next(iter(transaction.keys("last_at", run)), 0))
-        transaction.try_apply(run, c.WorkerDied(key, worked, transaction.next_request_key(), was_stopping))
+    def release(transaction: Transaction, run_key: int) -> None:
+        last_worked_at = max(last_seen, next(iter(transaction.keys("last_at", run_key)), 0))
+        transaction.try_apply(run_key, c.WorkerDied(key, last_worked_at, transaction.next_request_key(), was_stopping))
 
-    transaction.preload(held)
-    transaction.for_each(release, held)
+    transaction.preload(owned_keys)
+    transaction.for_each(release, owned_keys)
     step_queues.free_slots_of(transaction, key)
     waiting_rollbacks.wake_after_loss_of(transaction, key)
-    return len(held)
+    return len(owned_keys)

@@ -1,4 +1,10 @@
-"""`ParentClocks`: tells the active clocks of parents about paused children and downtime."""
+"""Corrects the clocks of parent runs for the time in which their children were paused or they had no worker.
+
+A *plain* timeout counts only the time on a run's *active clock*. That clock runs while the run waits for *moving*
+children, those that are not ``awaiting``. It should stop while all of these are paused, and during *downtime*, when no
+worker could execute the run. The parent's own row shows neither, so this module reads the children and the history of
+workers, and sends the command `CorrectClock`. The clock itself is in `_lifecycle/active_clock.py`.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +30,11 @@ _RETRY_S = 0.2
 
 
 class ParentClocks:
-    """Sends `CorrectClock` to the runs that need it. A family without a plain timeout costs no query.
+    """Sends `CorrectClock` to the runs that need it. Runs without a plain timeout above them cost no query.
 
-    It reads a family after each commit that changed it, so of two concurrent commits, the later one sees both. A
-    correction is such a commit too, which takes a pause from the grandchildren up to the run with the timeout.
+    A parent and its children are read after each commit that changed them, so of two concurrent commits, the read after
+    the later one sees both. A correction is such a commit too. That is how a pause of the grandchildren travels up to
+    the run with the timeout.
 
     Survives a crash: each worker that joins corrects all parents.
     """
@@ -36,7 +43,7 @@ class ParentClocks:
         self._host = host
 
     def on_commit(self, changes: dict[int, Change]) -> None:
-        """Correct the parents whose children this process may have paused, resumed, started or ended."""
+        """Queue a correction of the parents whose children a commit may have paused, resumed, started or ended."""
         keys: set[int] = set()
         for key in changes:
             state, events = changes[key]
@@ -53,7 +60,10 @@ class ParentClocks:
             self._put(partial(_correct_some, keys=sorted(keys)))
 
     def correct_all(self, after: int = 0) -> None:
-        """Correct all parents in batches, because this worker has joined, or the pauses have changed."""
+        """Correct all parents with a timeout, because this worker has joined or the pauses have changed.
+
+        The work is queued for the writer in batches, beginning after the run key `after`.
+        """
 
         def correct_batch(transaction: Transaction) -> list[int]:
             keys = transaction.keys("timed_parents", after, _AT_ONCE)
@@ -70,53 +80,61 @@ class ParentClocks:
     async def confirm_timeout(self, key: int) -> bool:
         """Take downtime off the clock of a parent that seems out of time, and return whether it still is.
 
-        The answer is also False while that depends on a worker that may have died. The run's timer then asks again.
+        The result is also False if the store fails, or while the answer depends on a worker that may have died
+        unnoticed. The run's timer stays due, and causes another check.
         """
 
         def confirm(transaction: Transaction) -> bool:
             transaction.expect("worker_history")
-            history, now = lifetimes_in(transaction.rows("worker_history")), transaction.now
-            _correct(transaction, key, history)
+            lifetimes, now = lifetimes_in(transaction.rows("worker_history")), transaction.now
+            _correct(transaction, key, lifetimes)
             state = transaction.state(key)
-            workers = workers_for(state, history, transaction.state_if_any)
-            suspected = downtimes_of(workers, now, self._host.store.liveness.is_surely_alive)
+            workers = workers_for(state, lifetimes, transaction.state_if_any)
+            possible_downtimes = downtimes_of(workers, now, self._host.store.liveness.is_surely_alive)
             due_at = timeout_at(state)
-            return due_at is not None and due_at + counted_downtime_us(state, suspected, now) <= now
+            return due_at is not None and due_at + counted_downtime_us(state, possible_downtimes, now) <= now
 
-        with suppress(StoreError):  # the writer has logged it
+        with suppress(StoreError):  # The writer has logged the error.
             return await self._host.writer.execute(confirm, is_pure=True)
         return False
 
-    def _put(self, work: Callable[[Transaction], Any], then: Callable[[Any], None] = lambda _: None) -> None:
+    def _put(self, work: Callable[[Transaction], Any], on_result: Callable[[Any], None] = lambda _: None) -> None:
+        """Queue work for the writer, retry it while the store fails, and call `on_result` with its result."""
+
         def done(operation: Operation) -> None:
             if operation.error is None:
-                then(operation.result)
-            elif isinstance(operation.error, StoreError):  # the writer has logged it
-                self._host.loop.call_later(_RETRY_S, self._put, work, then)
+                on_result(operation.result)
+            elif isinstance(operation.error, StoreError):  # The writer has logged the error.
+                self._host.loop.call_later(_RETRY_S, self._put, work, on_result)
 
         with suppress(EngineClosedError):
             self._host.writer.put(FunctionOperation(work, done))
 
 
 def _may_pause_or_resume(events: list[Event]) -> bool:
+    """Return whether these events may have changed whether a run, or its children, count as paused."""
     return any(event.status is not None or event.type.startswith(("run.", "child.")) for event in events)
 
 
-def _correct_some(transaction: Transaction, keys: list[int], history: Sequence[Lifetime] = ()) -> None:
+def _correct_some(transaction: Transaction, keys: list[int], lifetimes: Sequence[Lifetime] = ()) -> None:
+    """Correct several parents, each isolated from the others' errors. Without `lifetimes`, downtime is ignored."""
+
     def correct(transaction: Transaction, key: int) -> None:
         with transaction.isolated(f"cannot correct the timeout of the run in row {key}"):
-            _correct(transaction, key, history)
+            _correct(transaction, key, lifetimes)
 
     transaction.for_each(correct, keys)
 
 
-def _correct(transaction: Transaction, key: int, history: Sequence[Lifetime]) -> None:
+def _correct(transaction: Transaction, key: int, lifetimes: Sequence[Lifetime]) -> None:
+    """Send `CorrectClock` to a run if the pause of its children has changed, or if its clock has counted downtime."""
     transaction.expect("pauses")
     transaction.expect("any_unpaused_child", key)
     state = transaction.state_if_any(key)
     if state is None or state.is_final or not is_timed(state):
         return
-    workers = workers_for(state, history, transaction.state_if_any)
+    workers = workers_for(state, lifetimes, transaction.state_if_any)
+    # Only certain downtime is stored, so every worker that is not recorded as ended counts as alive.
     downtimes = downtimes_of(workers, transaction.now, is_alive=lambda _: True)
     are_paused = _are_children_paused(transaction, state)
     were_paused = state.children_paused_at is not None
@@ -125,11 +143,12 @@ def _correct(transaction: Transaction, key: int, history: Sequence[Lifetime]) ->
 
 
 def _are_children_paused(transaction: Transaction, parent: RunState) -> bool:
-    """Return whether a run has moving children, and a pause holds each of them."""
+    """Return whether a run has moving children, and each is paused itself or through its queue or workflow."""
     if not parent.children_moving:
         return False
     if any(run.state.parent == parent.key and _may_pause_or_resume(run.events) for run in transaction.altered):
-        # Their rows are not written yet. They are read after this commit.
+        # This transaction changes a child, and the queries cannot see that yet. So the answer stays as it is, and
+        # `on_commit` queues another correction.
         return parent.children_paused_at is not None
     if not transaction.rows("any_unpaused_child", parent.key):
         return True

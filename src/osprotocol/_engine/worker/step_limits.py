@@ -1,4 +1,10 @@
-"""`StepLimits`: the slots that a worker's steps hold under their limits. A slot ends with its try or its worker."""
+"""Acquires and releases the slots that a worker's steps need under their ``limit=``.
+
+All workers share a step's limit through the database. A try holds a *slot* while it executes, and otherwise waits in
+the limit's *queue*; the rules are in `_engine/runs/step_queues.py`. A slot belongs to the worker and not to the run's
+claim, because a thread can outlast its run. It ends when the try releases it or the worker is reaped. This module
+remembers the worker's slots, so that it can store them again if the database loses them.
+"""
 
 from __future__ import annotations
 
@@ -22,57 +28,67 @@ from osprotocol.errors import EngineClosedError, StoreError
 
 _RETRY_S = 0.2
 _TRIM_EVERY_US = 60 * US_PER_S
+"""The least interval between deletions of the starts that no longer count against a rate."""
 
 
 class StepLimits:
-    """Implements `Limits`.
+    """The worker's implementation of the `Limits` protocol, through which attempts use the limits of steps.
 
     Attributes:
-        is_held_by_slot: the slots that are not released. It is False while the answer is on its way.
+        is_held_by_slot: every slot that was requested, and neither denied nor released. The value is False while the
+            request is being committed.
     """
 
     def __init__(self, writer: Writer, clock: Clock) -> None:
         self._writer, self._clock = writer, clock
         self.is_held_by_slot: dict[StepSlot, bool] = {}
         self._asks = 0
+        """How many slots this worker has requested. The count gives each slot its number."""
         self._trim_at = 0
 
-    def ask(self, write_buffer: WriteBuffer, wanted: LimitedCall, on_answer: Callable[[bool], None]) -> StepSlot:
-        """Take a slot, or join the queue. The slot must be released unless the answer is False."""
+    def ask(self, write_buffer: WriteBuffer, call: LimitedCall, on_answer: Callable[[bool], None]) -> StepSlot:
+        """Request a slot for a try, which joins the limit's queue if it gets none.
+
+        After the commit, `on_answer` is called with whether the slot was granted. If the commit fails, the run's claim
+        is lost instead. The caller must release the returned slot unless the answer is False.
+        """
         self._asks += 1
-        slot = StepSlot(write_buffer.claim.key, write_buffer.claim.epoch, self._asks, wanted)
+        slot = StepSlot(write_buffer.claim.key, write_buffer.claim.epoch, self._asks, call)
 
         def answered(operation: Operation) -> None:
             if operation.error is not None:
-                write_buffer.claim.lose(operation.error)  # it may be committed all the same
+                # The slot stays listed, because it may have been committed all the same.
+                write_buffer.claim.lose(operation.error)
                 return
             if not operation.result:
                 self.is_held_by_slot.pop(slot, None)
+            # The slot may have been released while the request was being committed.
             elif slot in self.is_held_by_slot:
                 self.is_held_by_slot[slot] = True
             on_answer(operation.result)
 
         write_buffer.transact_aside(partial(step_queues.ask, slot=slot), answered)
         self.is_held_by_slot[slot] = False
-        if wanted.quota.starts is not None:
+        if call.quota.starts is not None:
             self._trim_starts()
         return slot
 
     def _trim_starts(self) -> None:
-        """Now and then, delete the starts that no longer count against a rate."""
+        """Delete the starts that no longer count against a rate, unless that was done recently."""
         if self._clock.now() >= self._trim_at:
             self._trim_at = self._clock.now() + _TRIM_EVERY_US
             self._writer.put_quietly(lambda transaction: transaction.execute("forget_deleted_starts", transaction.now))
 
     def release(self, slot: StepSlot, pause_ms: int = 0) -> None:
-        """Free a slot, and let no try of its limit begin for a while."""
+        """Free a slot, unless it is free already. No try under its limit then begins for `pause_ms`."""
         is_held = self.is_held_by_slot.pop(slot, None)
         if is_held is not None:
-            # A pure operation shares its reads with others, but may pass an `ask` that is still on its way.
+            # A pure operation shares its reads with others, but may overtake earlier operations. So the release is pure
+            # only if the request for the slot has been committed.
             self._commit(partial(step_queues.release, slot=slot, pause_ms=pause_ms), is_pure=is_held)
 
     def step_aside(self, write_buffer: WriteBuffer, position: str) -> None:
-        """Pass on the room that is kept for a woken step, which cannot use it now."""
+        """Pass the capacity that is reserved for a woken step on to the next, because the step cannot use it now."""
         write_buffer.transact_aside(
             partial(
                 step_queues.step_aside, run=write_buffer.claim.key, epoch=write_buffer.claim.epoch, position=position
@@ -80,56 +96,83 @@ class StepLimits:
         )
 
     def leave(self, write_buffer: WriteBuffer, position: str, *, has_lost_limit: bool = False) -> None:
-        """Take a step out of its queue, if it is in one. A deploy may have removed its limit."""
+        """Remove a step from its limit's queue, if it is in one.
+
+        `has_lost_limit` says that a deploy has removed the step's limit, so the steps behind it may have lost theirs
+        too.
+        """
         run, epoch = write_buffer.claim.key, write_buffer.claim.epoch
         write_buffer.transact_aside(
             partial(step_queues.leave, run=run, epoch=epoch, position=position, has_lost_limit=has_lost_limit)
         )
 
-    def restate_slots(self, worker: int | None) -> None:
-        """Make the store agree with this process: after it has registered again, or a failover has lost commits."""
-        if worker is None or not self._asks:
+    def restate_slots(self, worker_key: int | None) -> None:
+        """Store the slots that this process holds, and free any others that are stored for the worker.
+
+        This is needed when the worker has registered again, or when a failover may have lost commits.
+        """
+        if worker_key is None or not self._asks:
             return
-        kept = {slot.key for slot in self.is_held_by_slot}
-        held = [slot for slot, is_held in self.is_held_by_slot.items() if is_held]
+        kept_keys = {slot.key for slot in self.is_held_by_slot}
+        held_slots = [slot for slot, is_held in self.is_held_by_slot.items() if is_held]
 
         def restate(transaction: Transaction) -> None:
-            step_queues.free_slots_of(transaction, worker, but=kept)
-            step_queues.restate_slots(transaction, worker, held)
+            step_queues.free_slots_of(transaction, worker_key, but=kept_keys)
+            step_queues.restate_slots(transaction, worker_key, held_slots)
 
-        self._commit(restate, again=partial(self.restate_slots, worker))  # other slots are held by then
+        # A retry starts from the beginning, because other slots may be held by then.
+        self._commit(restate, retry=partial(self.restate_slots, worker_key))
 
     def review(self, after: str = "") -> None:
-        """Let the queues whose limits this code does not declare find out whether a deploy has changed them."""
+        """Wake the first try in each queue whose limit this process does not declare in the same way.
+
+        A deploy may have changed or removed the limit, which a try finds out only by requesting its slot again. The
+        queues are handled in batches, beginning after the name `after`.
+        """
         probe = partial(step_queues.probe_undeclared, declared=_declarations(), after=after)
-        self._commit(probe, then=lambda line: None if line is None else self.review(line))
+        self._commit(probe, on_result=lambda last_queue: None if last_queue is None else self.review(last_queue))
 
     def _commit(
         self,
         change: Callable[[Transaction], Any],
         *,
-        then: Callable[[Any], None] | None = None,
-        again: Callable[[], None] | None = None,
+        on_result: Callable[[Any], None] | None = None,
+        retry: Callable[[], None] | None = None,
         is_pure: bool = False,
     ) -> None:
-        """Commit a change as soon as the store works, or call `again` after a failure. `then` gets its result."""
+        """Queue a change, and retry it for as long as the store fails.
+
+        Args:
+            change: the function to run in the transaction.
+            on_result: called with the result of `change` after the commit.
+            retry: called for a retry, instead of queueing the same `change` again.
+            is_pure: whether `change` may get dry runs; see `FunctionOperation`.
+        """
 
         def done(operation: Operation) -> None:
             if isinstance(operation.error, StoreError):
-                asyncio.get_running_loop().call_later(_RETRY_S, again or partial(self._commit, change, then=then))
-            elif then is not None:
-                then(operation.result)
+                asyncio.get_running_loop().call_later(
+                    _RETRY_S, retry or partial(self._commit, change, on_result=on_result)
+                )
+            elif on_result is not None:
+                on_result(operation.result)
 
-        with suppress(EngineClosedError):  # the worker's slots have ended with it
+        with suppress(EngineClosedError):  # Once the engine has closed, the worker's slots end with it.
             self._writer.put(FunctionOperation(change, done, is_pure=is_pure))
 
 
 def _declarations() -> set[Declaration]:
-    """Return the limits of this process's steps, except where steps of the same name differ."""
-    found_by_step = defaultdict[str, set[Declaration | None]](set)
+    """Return the limits that this process's steps declare, except where steps of the same name disagree."""
+    declarations_by_step = defaultdict[str, set[Declaration | None]](set)
     for options in options_of_steps():
-        found_by_step[options.name].add(_declaration_of(options))
-    return {one for found in found_by_step.values() if len(found) == 1 for one in found if one is not None}
+        declarations_by_step[options.name].add(_declaration_of(options))
+    return {
+        declaration
+        for declarations in declarations_by_step.values()
+        if len(declarations) == 1
+        for declaration in declarations
+        if declaration is not None
+    }
 
 
 def _declaration_of(options: StepOptions) -> Declaration | None:

@@ -1,7 +1,12 @@
-"""Old and new code on one database: a run that does not fit the code here is left to other workers, or waits for one.
+"""Publishes which code a worker has, and resumes the runs that were waiting for new code.
 
-Each worker lists its workflows and their code in its row. If one code cannot continue a run, every other code tries it
-once: before a person is asked, and whenever a worker joins with code that has not tried.
+During a deploy, old and new code share one database. Each worker lists its workflows in its row, so that a run that
+does not match the code here can be left to another worker; `_runtime/versions.py` reads those rows. A workflow's *code*
+is its declared version, or else a digest of its source.
+
+If one code cannot continue a run, every other code tries it once. The live workers try before the run is *stopped* with
+an attention request, and a worker that joins later tries through `reconsider`. `Membership` calls this module when the
+worker registers, and when more workflows are defined.
 """
 
 from __future__ import annotations
@@ -26,8 +31,8 @@ _AT_ONCE = 500
 
 
 def own_definitions(worker: Worker) -> dict[str, Definition]:
-    """Return the definitions of this process's workflows."""
-    return {name: _definition_of(worker, known) for name, known in sorted(known_workflows().items())}
+    """Return the definitions of this process's workflows, by name, as they are published to other workers."""
+    return {name: _definition_of(worker, workflow) for name, workflow in sorted(known_workflows().items())}
 
 
 def _definition_of(worker: Worker, workflow: Workflow[..., Any]) -> Definition:
@@ -53,20 +58,30 @@ def _definition_of(worker: Worker, workflow: Workflow[..., Any]) -> Definition:
 def columns_for(
     definitions: dict[str, Definition],
     selected: Collection[str] | None,
-    jammed: dict[str, str] | None = None,
+    starved: dict[str, str] | None = None,
     pauses: str | None = None,
 ) -> tuple[str, str]:
-    """Return the columns ``workflows`` and ``accepts`` of a worker that executes the `selected` workflows, or all."""
-    served = {name: one.code for name, one in definitions.items() if one.is_served}
+    """Return the JSON for the columns ``workflows`` and ``accepts`` of a worker's row.
+
+    ``workflows`` has the code of each workflow that the worker executes. ``accepts`` has every definition as a list of
+    its fields, and two further entries under keys that no workflow can have.
+
+    Args:
+        definitions: the result of `own_definitions`.
+        selected: the only workflows that the worker executes; None for all of its queues.
+        starved: why each starved run is stuck, by run id.
+        pauses: the `Pauses.version` that the worker has applied.
+    """
+    served = {name: definition.code for name, definition in definitions.items() if definition.is_served}
     codes = {name: code for name, code in served.items() if selected is None or name in selected}
-    accepts = {name: list(one) for name, one in definitions.items()}
-    notes = {key: note for key, note in ((STARVED, jammed), (CONFIRMED, pauses)) if note}
+    accepts = {name: list(definition) for name, definition in definitions.items()}
+    notes = {key: note for key, note in ((STARVED, starved), (CONFIRMED, pauses)) if note}
     return encode(codes), encode({**accepts, **notes})
 
 
 def publish_secrets(worker: Worker) -> None:
-    """Store which arguments are declared secret, for the lists of processes that lack the workflows."""
-    schemas = ((SECRETS_OF + name, secret_schema(known)) for name, known in sorted(known_workflows().items()))
+    """Store which arguments are declared secret, so that processes without the workflows can redact them in lists."""
+    schemas = ((SECRETS_OF + name, secret_schema(workflow)) for name, workflow in sorted(known_workflows().items()))
     if rows := [(name, schema) for name, schema in schemas if schema]:
         worker.writer.put_quietly(lambda transaction: transaction.change_many("put_setting", rows))
 
@@ -79,8 +94,11 @@ class _UntriedRun(NamedTuple):
 
 
 def reconsider(worker: Worker) -> None:
-    """Resume, in batches, the stopped runs that no code has fitted and that the code here has not tried."""
-    known, selected, queues = own_definitions(worker), worker.claimer.selected, worker.queues
+    """Resume the runs that were stopped because no code matched them, if this worker's code has not been tried.
+
+    The work is queued for the writer in batches, and this function does not wait for it.
+    """
+    definitions, selected, queues = own_definitions(worker), worker.claimer.selected, worker.queues
 
     def resume(transaction: Transaction, untried: _UntriedRun) -> bool:
         key, code = untried
@@ -91,13 +109,16 @@ def reconsider(worker: Worker) -> None:
         return False
 
     def resume_some(transaction: Transaction) -> bool:
+        """Resume one batch of runs, and return whether more remain."""
         untried = []
         for key, workflow, queue, payload in transaction.rows("stopped_runs"):
-            if workflow not in known or not (queues is None or (queue or known[workflow].queue) in queues):
+            if workflow not in definitions or not (queues is None or (queue or definitions[workflow].queue) in queues):
                 continue
             with transaction.isolated(f"cannot continue the stopped run in row {key}"):
                 detail = decode(payload)
-                code = known[workflow].input_code if detail.get("key") == INPUT else known[workflow].code
+                # If the run's input did not match, changed types of the parameters count as new code too.
+                code = definitions[workflow].input_code if detail.get("key") == INPUT else definitions[workflow].code
+                # A request without a list of tried codes is about another problem, so its run stays stopped.
                 if code not in (tried_codes(detail) or (code,)):
                     untried.append(_UntriedRun(key, code))
         for first in range(0, len(untried), _AT_ONCE):
@@ -114,11 +135,15 @@ def reconsider(worker: Worker) -> None:
 
 
 def wake_for_messages(worker: Worker, after: int = 0) -> None:
-    """Wake, in batches, the runs that older code has parked and that have unread messages."""
+    """Wake the runs that older code has parked and that have unread messages, which newer code may read.
+
+    The work is queued for the writer in batches, beginning after the run key `after`.
+    """
 
     def wake_some(transaction: Transaction) -> int | None:
+        # The first query avoids a scan of all unfinished runs if there are no messages at all.
         rows = transaction.rows("oldest_message") and transaction.rows("parked_with_messages", after, _AT_ONCE)
-        new_code.wake(transaction, (key for key, may_have_one in rows if may_have_one))
+        new_code.wake(transaction, (key for key, may_have_message in rows if may_have_message))
         return max(key for key, _ in rows) if len(rows) == _AT_ONCE else None
 
     def on_done(operation: Operation) -> None:
