@@ -1,7 +1,12 @@
-"""Adds the run to each `logging` record that its code writes, stores it in the run's log, and drops those of a replay.
+"""Connects standard `logging` to runs.
 
-This happens in a wrapper of `Logger.filter`, which returns before the handlers look for their caller. A handler of ours
-would disable ``basicConfig`` and ``lastResort``, and a record factory cannot drop a record.
+A record that a run's code writes gets the attributes ``run_id``, ``workflow`` and ``step``, and is stored in the run's
+log. A record that workflow code writes again during a replay is dropped.
+
+This happens in a process-wide wrapper of `Logger.filter`, which returns before the handlers look for their caller. A
+handler of our own would disable ``basicConfig`` and ``lastResort``, and a record factory cannot drop a record.
+`Logger.isEnabledFor` is wrapped too (see `own_logging`), so that a run can store levels that the root logger disables.
+Both wrappers are installed only while a worker is open.
 """
 
 from __future__ import annotations
@@ -23,8 +28,10 @@ from osprotocol.context import CurrentStep
 from osprotocol.workflow import running
 
 run_of_callback: ContextVar[RunState | None] = ContextVar("osprotocol_run_of_callback", default=None)
+"""The run whose callback is executing in this context, if any."""
 _level_by_worker: dict[Host, int] = {}
-_wrapped: dict[str, _WrappedMethod] = {}  # by name
+"""The lowest level that each open worker stores in the logs of its runs."""
+_wrapped: dict[str, _WrappedMethod] = {}  # The keys are the names of the methods.
 _lock = threading.Lock()
 
 
@@ -36,80 +43,109 @@ class _WrappedMethod(NamedTuple):
 
 
 def run_of(record: logging.LogRecord) -> str | None:
-    """Return the id of the run that a record is about: the one that an alert names, else the one executing now."""
+    """Return the id of the run that a record is about, or None.
+
+    That is the run that an alert names, or else the run that is executing in this context.
+    """
     attempt = executing_attempt.get()
-    about: str | None = getattr(record, "run_id", None) if hasattr(record, "is_alert") else None
-    return about or (None if attempt is None else attempt.claim.id)
+    alert_run_id: str | None = getattr(record, "run_id", None) if hasattr(record, "is_alert") else None
+    return alert_run_id or (None if attempt is None else attempt.claim.id)
 
 
 def _run_here() -> RunState | None:
+    """Return the run whose callback or code is executing in this context, or None."""
     attempt = executing_attempt.get()
     return run_of_callback.get() or (None if attempt is None else attempt.claim.state)
 
 
 def _capturing(original: Callable[..., Any]) -> Callable[..., Any]:
+    """Return the wrapper of `Logger.filter`. When the wrapper returns a false value, `logging` calls no handlers."""
+
     def filter(self: logging.Logger, record: logging.LogRecord) -> Any:
         state = _run_here()
-        if state is None or hasattr(record, "is_alert"):  # an alert is emitted in the committer's context
+        # An alert is emitted in the context of whichever run caused the commit, and need not be about that run.
+        if state is None or hasattr(record, "is_alert"):
             return original(self, record)
-        attempt, step, is_ours = executing_attempt.get(), running.get(), package_of(record.name) == "osprotocol"
-        if not is_ours and is_repeating():
+        attempt, step, is_engine_record = (
+            executing_attempt.get(),
+            running.get(),
+            package_of(record.name) == "osprotocol",
+        )
+        if not is_engine_record and is_repeating():
             return False
-        # The engine's own work runs in the context variables of whichever run has scheduled it.
-        if not is_ours or (attempt is not None and attempt.scheduler.branch_here() is not None):
+        # The engine's own work inherits the context variables of whichever run scheduled it. So a record of the engine
+        # is attributed to a run only if one of that run's branches is executing.
+        if not is_engine_record or (attempt is not None and attempt.scheduler.branch_here() is not None):
             name = step.name if isinstance(step, RunningStep) else None
             for field, value in (("run_id", state.id), ("workflow", state.workflow), ("step", name)):
                 vars(record).setdefault(field, value)
-        passed = original(self, record)
-        return passed and _capture(self, passed if isinstance(passed, logging.LogRecord) else record) and passed
+        filter_result = original(self, record)
+        # Since Python 3.12, a filter may return a replacement record, which must be captured and passed on.
+        return (
+            filter_result
+            and _capture(self, filter_result if isinstance(filter_result, logging.LogRecord) else record)
+            and filter_result
+        )
 
     return filter
 
 
 def _capture(logger: logging.Logger, record: logging.LogRecord) -> bool:
-    """Store a record after the handlers' filters, which may mask it. Return whether the handlers still need it."""
+    """Store a record in the run's log, and return whether `logging` must still call the handlers.
+
+    The handlers' filters may mask secrets in the record, so they have to run before it is stored. If there are any such
+    filters, this function calls the handlers itself.
+    """
     loggers = own_logging.loggers_reached(logger)
-    handlers = [handler for one in loggers for handler in one.handlers if record.levelno >= handler.level]
+    handlers = [
+        handler for reached_logger in loggers for handler in reached_logger.handlers if record.levelno >= handler.level
+    ]
+    # The record exists only for the run's log, because the root logger's level disables it. So the root's handlers may
+    # filter it, but must not emit it.
     if is_handled := own_logging.is_only_for_runs(logger, record.levelno):
         for handler in handlers:
             (handler.filter if handler in logging.root.handlers else handler.handle)(record)
     elif is_handled := any(handler.filters for handler in handlers):
         logger.callHandlers(record)
+    # A record that does not propagate to the root logger is not stored.
     if loggers[-1] is logging.root:
         _store(record)
     return not is_handled
 
 
 def _store(record: logging.LogRecord) -> None:
-    attempt, current = executing_attempt.get(), running.get()
+    """Add a record to the log of the executing run, unless its level is too low or the code is being replayed."""
+    attempt, running_code = executing_attempt.get(), running.get()
     if attempt is None or attempt.claim.is_over or record.levelno < _level_by_worker.get(attempt.worker, sys.maxsize):
         return
-    if not isinstance(current, CurrentStep) and not attempt.journal.is_new(attempt.scheduler.branch_here()):
+    if not isinstance(running_code, CurrentStep) and not attempt.journal.is_new(attempt.scheduler.branch_here()):
         return
     try:
         message = record.getMessage()
         if record.exc_info:
             message += "\n" + logging.Formatter().formatException(record.exc_info)
-        elif record.exc_text:  # from a step process
+        elif record.exc_text:  # A record from a step's process has its traceback only as text.
             message += "\n" + record.exc_text
     except Exception:  # noqa: BLE001 - logging never raises into the code that logs
         logging.Handler().handleError(record)
         return
-    step = current.ref if isinstance(current, RunningStep) else None
+    step = running_code.ref if isinstance(running_code, RunningStep) else None
     attempt.claim.log(record.levelname.lower(), message, step, {"logger": record.name})
 
 
 def _wrap_while_needed(name: str, wrap: Callable[..., object], *args: object) -> None:
+    """Wrap a method of `Logger` if any worker is open, and restore the original if none is."""
     method = getattr(logging.Logger, name)
     if _level_by_worker and name not in _wrapped:
         _wrapped[name] = _WrappedMethod(method, wrap(method, *args))
         setattr(logging.Logger, name, _wrapped[name].wrapper)
-    elif not _level_by_worker and method is _wrapped[name].wrapper:  # else a library has wrapped ours, which must stay
+    # If another library has wrapped our wrapper, ours must stay, because restoring the original would remove theirs.
+    elif not _level_by_worker and method is _wrapped[name].wrapper:
         setattr(logging.Logger, name, _wrapped.pop(name).original)
 
 
 def install(worker: Host, level: int) -> Callable[[], None]:
-    """Capture standard logging into the logs of a worker's runs. Returns a function that undoes it."""
+    """Capture standard logging from `level` up into the logs of a worker's runs. Return a function that stops it."""
 
     def apply() -> None:
         own_logging.lowest_level = min(_level_by_worker.values(), default=sys.maxsize)

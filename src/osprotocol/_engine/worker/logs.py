@@ -1,4 +1,9 @@
-"""`RunLogs`: buffers and stores the log lines of runs, bounded per run."""
+"""`RunLogs`, which buffers the log lines of runs and stores them in the table ``logs``.
+
+Lines come from the run's code, from standard logging (see `log_capture.py`) and from the engine. They are not part of
+the journal, and nothing waits for their commit. Each line and each run's log has a size limit. The limits are enforced
+with counts in memory, to which a run's stored lines are added in the background, so they are approximate.
+"""
 
 from __future__ import annotations
 
@@ -22,20 +27,25 @@ from osprotocol.errors import EngineClosedError
 _FLUSH_EVERY_S = 0.02
 _LINES_PER_COMMIT = 2_000
 _RUNS_COUNTED = 10_000
+"""How many log sizes, and how many warnings, are remembered. Beyond that, the oldest entry is dropped."""
 
 
 class _LogSize(NamedTuple):
     """How much of its limits the log of a run has used."""
 
     lines: int = 0
-    size: int = 0  # of their messages and fields, as counted against LOG_BYTES_PER_RUN
+    size: int = 0  # The size of the messages and fields, as counted against `LOG_BYTES_PER_RUN`.
 
 
 _EMPTY = _LogSize()
 
 
 class RunLogs:
-    """Stores lines in periodic batches, so that a flood of lines never delays a step."""
+    """Stores log lines in periodic batches, so that a flood of lines never delays a step.
+
+    Args:
+        on_stored: called after each commit that has stored lines.
+    """
 
     def __init__(self, readers: ReaderPool, writer: Writer, clock: Clock, on_stored: Callable[[], None]) -> None:
         self._readers = readers
@@ -44,7 +54,9 @@ class RunLogs:
         self._on_stored = on_stored
         self._waiting: list[LogRow] = []
         self._written: dict[int, _LogSize] = {}
+        """The size of each run's log, including buffered lines, by run key."""
         self._warned: dict[tuple[str, str], None] = {}
+        """The run id and message of each recent `warn_once`. The dict serves as an ordered set."""
         self._scheduled = False
 
     @property
@@ -62,68 +74,76 @@ class RunLogs:
         *,
         always: bool = False,
     ) -> None:
-        """Add a line. Beyond LOG_LINES_PER_RUN or LOG_BYTES_PER_RUN, one line says so and the rest is dropped.
+        """Add a line to a run's log.
 
-        The error that ended an attempt is added with `always`, so that even a full log says why the run failed.
+        When the log reaches `LOG_LINES_PER_RUN` or `LOG_BYTES_PER_RUN`, one line says so, and later lines are dropped.
+        A line with `always` is exempt and is not counted. The error that ended an attempt is added that way, so that
+        even a full log says why the run failed.
         """
-        run, run_id, attempt = claim.key, claim.id, claim.state.attempt
-        if run not in self._written:
-            self._count(run)
-        lines, size = self._written.get(run, _EMPTY)
+        run_key, run_id, attempt = claim.key, claim.id, claim.state.attempt
+        if run_key not in self._written:
+            self._count(run_key)
+        lines, size = self._written.get(run_key, _EMPTY)
         if lines > limits.LOG_LINES_PER_RUN and not always:
             return
-        full = None
+        reached_limit = None
         if lines == limits.LOG_LINES_PER_RUN:
-            full = f"LOG_LINES_PER_RUN = {lines}"
+            reached_limit = f"LOG_LINES_PER_RUN = {lines}"
         elif size >= limits.LOG_BYTES_PER_RUN:
-            full = f"LOG_BYTES_PER_RUN = {limits.LOG_BYTES_PER_RUN}"
-        if full is not None and not always:
+            reached_limit = f"LOG_BYTES_PER_RUN = {limits.LOG_BYTES_PER_RUN}"
+        if reached_limit is not None and not always:
+            # The notice replaces this line. Whichever limit was reached, the count of lines ends up above its limit,
+            # which drops all later lines.
             lines, level, fields = limits.LOG_LINES_PER_RUN, "warning", {}
-            message = f"the log of run {run_id} is full ({full}); further lines are dropped"
+            message = f"the log of run {run_id} is full ({reached_limit}); further lines are dropped"
         data = message.encode("utf-8", "replace")[: limits.LOG_LINE_BYTES]
-        text, more = data.decode("utf-8", "ignore").replace("\x00", "␀"), _fields_text(fields)
-        if run in self._written and not always:
-            self._written[run] = _LogSize(lines + 1, size + len(data) + len(more or ""))
+        # The cut may have split a character, and PostgreSQL cannot store NUL in text.
+        text, fields_json = data.decode("utf-8", "ignore").replace("\x00", "␀"), _fields_text(fields)
+        if run_key in self._written and not always:
+            self._written[run_key] = _LogSize(lines + 1, size + len(data) + len(fields_json or ""))
         name, position = step or (None, None)
-        self._waiting.append(LogRow(run, self._clock.now(), level, text, attempt, name, more, position))
+        self._waiting.append(LogRow(run_key, self._clock.now(), level, text, attempt, name, fields_json, position))
         if not self._scheduled:
             self._scheduled = True
             asyncio.get_running_loop().call_later(_FLUSH_EVERY_S, self.flush)
 
     def warn_once(self, claim: Claim, message: str) -> None:
-        """Add a warning, unless this process or another one has added it before."""
-        run, run_id, attempt = claim.key, claim.id, claim.state.attempt
+        """Add a warning to a run's log, unless this process or another has added the same message before."""
+        run_key, run_id, attempt = claim.key, claim.id, claim.state.attempt
         if (run_id, message) in self._warned:
             return
         self._warned[run_id, message] = None
         if len(self._warned) > _RUNS_COUNTED:
             self._warned.pop(next(iter(self._warned)))
-        self._put([LogRow(run, self._clock.now(), "warning", message, attempt)], only_new=True)
+        self._put([LogRow(run_key, self._clock.now(), "warning", message, attempt)], only_new=True)
 
-    def is_half_full(self, run: int) -> bool:
+    def is_half_full(self, run_key: int) -> bool:
         """Return whether a run's log, as counted in this process, is over half of its limit."""
-        lines, size = self._written.get(run, _EMPTY)
+        lines, size = self._written.get(run_key, _EMPTY)
         return lines > limits.LOG_LINES_PER_RUN // 2 or size > limits.LOG_BYTES_PER_RUN // 2
 
-    def recount(self, run: int) -> None:
-        """Discard the count of a run's lines, because some were deleted."""
-        self._written.pop(run, None)
+    def recount(self, run_key: int) -> None:
+        """Forget the size of a run's log because lines were deleted. The next line causes a new count."""
+        self._written.pop(run_key, None)
 
-    def _count(self, run: int) -> None:
-        """Add a run's stored lines and bytes to those counted here. If the read fails, the next line retries it."""
+    def _count(self, run_key: int) -> None:
+        """Begin counting a run's log at zero, and add its stored size once a background read has finished.
+
+        If the read fails, the next line tries again.
+        """
 
         def read_stored(reader: Reader) -> _LogSize:
-            [(lines, size)] = reader.rows("count_logs", (run,))
+            [(lines, size)] = reader.rows("count_logs", (run_key,))
             return _LogSize(lines, size)
 
         def add_stored(stored: _LogSize | None, error: BaseException | None) -> None:
             if stored is None:
-                self._written.pop(run, None)
-            elif run in self._written:
-                counted = self._written[run]
-                self._written[run] = _LogSize(counted.lines + stored.lines, counted.size + stored.size)
+                self._written.pop(run_key, None)
+            elif run_key in self._written:
+                counted = self._written[run_key]
+                self._written[run_key] = _LogSize(counted.lines + stored.lines, counted.size + stored.size)
 
-        self._written[run] = _EMPTY
+        self._written[run_key] = _EMPTY
         if len(self._written) > _RUNS_COUNTED:
             self._written.pop(next(iter(self._written)))
         self._readers.read_later(read_stored, add_stored, needs=())
@@ -136,6 +156,8 @@ class RunLogs:
             self._put(rows)
 
     def _put(self, rows: list[LogRow], *, only_new: bool = False) -> None:
+        """Queue rows for the writer. With `only_new`, skip each row whose message the run's log already has."""
+
         def write(transaction: Transaction) -> bool:
             new = [row for row in rows if not (only_new and transaction.rows("log_with_message", row.run, row.message))]
             for row in new:
@@ -146,11 +168,15 @@ class RunLogs:
             if operation.error is None and operation.result:
                 self._on_stored()
 
-        with suppress(EngineClosedError):  # an abandoned thread may log after the engine has closed
+        with suppress(EngineClosedError):  # An abandoned thread may log after the engine has closed.
             self._writer.put(FunctionOperation(write, written, is_pure=only_new))
 
 
 def _fields_text(fields: dict[str, Any]) -> str | None:
+    """Return the JSON of a line's fields; None if there are none.
+
+    A value that JSON cannot express is stored as its `repr`. Fields that are too large are replaced by a note.
+    """
     if not fields:
         return None
     plain = {name: value if find_problem(value) is None else repr(value) for name, value in fields.items()}

@@ -1,4 +1,14 @@
-"""`StepPrograms`: ends the programs of the steps that `osp` gives up, so that they do not run beside their retries."""
+"""Kills the subprocesses of the steps that a worker gives up at shutdown.
+
+A step that outlasts the grace period executes again on another worker. If it had started ``ffmpeg``, for example, that
+program would outlive this process and run beside the retry. `Shutdown` uses this module only on Linux, and only in a
+process that osprotocol ends itself.
+
+Nothing records which step started a subprocess, so this is a guess from ``/proc``. A process is killed if it descends
+from this one, is in the same session, and started after the oldest unfinished step began. Processes that existed before
+the worker, and direct children of finished sync steps, are spared. A wrong guess can kill a process that a finished
+async step meant to leave running; ``start_new_session=True`` prevents that.
+"""
 
 from __future__ import annotations
 
@@ -15,38 +25,54 @@ from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import US_PER_S, stand_still
 
 _MARK = "_OSP_WORKER_PID"
-"""An environment variable by which a program is known as ours after its parent has ended."""
+"""An environment variable that subprocesses inherit. It identifies one as ours even after its parent has ended."""
 _SPAWNING = frozenset({"subprocess.Popen", "os.system", "os.fork", "os.forkpty", "os.posix_spawn"})
+"""The audit events that precede the start of a subprocess."""
 _POLLS, _POLL_S = 50, 0.005
 _STATE, _PARENT, _SESSION, _START_TIME = 0, 1, 3, 19
-"""Positions in ``/proc/<pid>/stat``, counted after the name of the program."""
+"""The indexes of fields in ``/proc/<pid>/stat``, counted after the name of the program."""
 _TOLERANCE_S = 0.02
 """Linux rounds the start of a process down to a hundredth of a second."""
 
 
 class _Process(NamedTuple):
-    parent: int  # its process id
-    started_s: float  # the system's uptime at its start, which tells it from an earlier process with the same id
+    """A live process.
+
+    Attributes:
+        parent: the process id of its parent.
+        started_s: the system's uptime when it started, which distinguishes it from an earlier process with the same id.
+    """
+
+    parent: int
+    started_s: float
 
 
 class StepPrograms:
-    """Finds what this process has started, in its own session, since the oldest step that it gives up began.
+    """Finds and kills what this process has started, in its own session, since its oldest unfinished step began.
 
-    The process group would not do: the shell's pipeline is in it too. Only for Linux, and for a process of `osp`.
+    Killing the process group would be simpler, but the other commands of a shell's pipeline are in that group too.
     """
 
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
         self._since_s = inf
-        self._known: set[tuple[int, float]] = set()  # the id and `started_s` of each program found so far
-        self._earlier = _session_members()  # such as those of lifespans
+        """The system's uptime when the oldest step that is given up began; infinite while there is no such step."""
+        self._known: set[tuple[int, float]] = set()
+        """The process id and `started_s` of each subprocess found so far."""
+        self._earlier = _session_members()
+        """The processes to spare, by id: at first those that already exist, such as the subprocesses of lifespans."""
         os.environ[_MARK] = str(os.getpid())
 
     def note(self) -> None:
-        """Note the programs of the running steps. A cancelled step may end one, and leave its children as orphans."""
-        steps = [one for one in list(self._worker.running.steps) if one.slots is not self._worker.processes.slots]
+        """Remember the subprocesses of the running steps, while their parents still identify them.
+
+        Call this before the steps are cancelled. A cancelled step may end its subprocess, and so orphan the children of
+        that subprocess.
+        """
+        # Steps with ``process=True`` are left out, because their pool kills what they have started.
+        steps = [step for step in list(self._worker.running.steps) if step.slots is not self._worker.processes.slots]
         if steps:
-            with suppress(OSError):  # /proc is not mounted
+            with suppress(OSError):  # ``/proc`` may not be mounted.
                 uptime_s = float(Path("/proc/uptime").read_bytes().split()[0])
                 offset_s = uptime_s - self._worker.clock.now() / US_PER_S - _TOLERANCE_S
                 self._since_s = min(self._since_s, steps[0].started_at / US_PER_S + offset_s)
@@ -54,7 +80,10 @@ class StepPrograms:
                 self._find()
 
     def _spare_those_of_finished_steps(self, offset_s: float) -> None:
-        """Linux knows which thread has started a program. `offset_s` converts our time to its uptime."""
+        """Spare each child that a step thread started before its current step, or that an idle thread started.
+
+        Linux lists the children of each thread. Adding `offset_s` converts the worker's clock to the system's uptime.
+        """
         threads, members = self._worker.threads, _session_members()
         for thread in threads.native_ids:
             since_s = threads.busy_since.get(thread, inf) / US_PER_S + offset_s
@@ -65,45 +94,54 @@ class StepPrograms:
                         self._earlier[pid] = child
 
     def kill(self) -> None:
-        """Kill the programs, and wait until they are dead. From any thread; the process must end right after."""
+        """Kill the subprocesses, and wait briefly until they are dead. Safe from any thread.
+
+        The process must end right afterwards, because any thread that tries to start a subprocess then blocks forever.
+        """
         self.note()
         if self._since_s == inf:
             return
-        # A step that sees its program end may start the next.
+        # A step that sees its subprocess end may start the next one. This hook blocks such a thread forever.
         sys.addaudithook(lambda event, _: event in _SPAWNING and threading.Event().wait())
         for _ in range(_POLLS):
-            if not (found := self._find()):
+            if not (pids := self._find()):
                 return
-            for pid in found:
+            for pid in pids:
                 with suppress(ProcessLookupError, PermissionError):
                     os.kill(pid, signal.SIGKILL)
             stand_still(_POLL_S)
 
     def _find(self) -> list[int]:
-        """Return the living programs, parents first."""
-        me, members = os.getpid(), _session_members()
+        """Return the ids of the live subprocesses to kill, parents first, and remember them in `_known`."""
+        own_pid, members = os.getpid(), _session_members()
         ancestors = [os.getppid()]
         while ancestors[-1] in members:
             ancestors.append(members[ancestors[-1]].parent)
-        found = [
+        # The roots are the recent processes that are not spared, and that are either our children or our orphans. An
+        # orphan has been adopted by one of our ancestors or by a process outside the session. It is ours if it was
+        # found before, or has our environment variable.
+        pids = [
             pid
-            for pid, (parent, began_s) in members.items()
-            if began_s >= self._since_s and self._earlier.get(pid, _Process(0, 0)).started_s != began_s
-            if parent == me
-            or ((parent in ancestors or parent not in members) and ((pid, began_s) in self._known or _is_marked(pid)))
+            for pid, (parent, started_s) in members.items()
+            if started_s >= self._since_s and self._earlier.get(pid, _Process(0, 0)).started_s != started_s
+            if parent == own_pid
+            or ((parent in ancestors or parent not in members) and ((pid, started_s) in self._known or _is_marked(pid)))
         ]
-        for above in found:
-            found += [pid for pid, process in members.items() if process.parent == above]
-        self._known.update((pid, members[pid].started_s) for pid in found)
-        return found
+        # The list grows during the loop, so this adds all descendants.
+        for parent_pid in pids:
+            pids += [pid for pid, process in members.items() if process.parent == parent_pid]
+        self._known.update((pid, members[pid].started_s) for pid in pids)
+        return pids
 
 
 def _session_members() -> dict[int, _Process]:
-    """Return the living processes of our session, by their ids."""
+    """Return the live processes of this process's session, by process id. Zombies are left out."""
     members, session = {}, os.getsid(0)
-    is_ours = os.path.realpath("/proc/self") == f"/proc/{os.getpid()}"  # not missing, nor another namespace's
-    for pid in filter(str.isdigit, os.listdir("/proc") if is_ours else ()):
-        with suppress(OSError, IndexError):  # it has just ended
+    # ``/proc`` may be missing, or may belong to another PID namespace.
+    is_proc_usable = os.path.realpath("/proc/self") == f"/proc/{os.getpid()}"
+    for pid in filter(str.isdigit, os.listdir("/proc") if is_proc_usable else ()):
+        with suppress(OSError, IndexError):  # The process may have just ended.
+            # The program's name is in parentheses, and may itself contain spaces and parentheses.
             fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
             if fields[_STATE] not in (b"Z", b"X") and int(fields[_SESSION]) == session:
                 members[int(pid)] = _Process(int(fields[_PARENT]), int(fields[_START_TIME]) / os.sysconf("SC_CLK_TCK"))
@@ -111,6 +149,7 @@ def _session_members() -> dict[int, _Process]:
 
 
 def _is_marked(pid: int) -> bool:
+    """Return whether a process has inherited this worker's `_MARK`; False if its environment cannot be read."""
     with suppress(OSError):
         return f"{_MARK}={os.getpid()}".encode() in Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
     return False

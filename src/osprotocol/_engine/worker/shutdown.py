@@ -1,4 +1,12 @@
-"""`Shutdown`: a worker stops taking work, lets its steps finish until one deadline, and hands over its runs."""
+"""`Shutdown`, which stops a worker gracefully and hands its runs over to other workers.
+
+The worker claims no more runs and starts no more steps, and parks each run once its steps have ended. Steps that are
+still executing at the end of the *grace period* are *given up*, and will execute again elsewhere.
+
+Python cannot stop a thread, so a step that was given up could overlap with its retry. If osprotocol ends the process
+itself (`process_exit.is_ours`), as in `osp`, the worker prevents that by keeping such runs until the process exits.
+Otherwise it releases them at once.
+"""
 
 from __future__ import annotations
 
@@ -14,18 +22,19 @@ from osprotocol._foundation.exit import process_exit
 from osprotocol.errors import OSProtocolError
 
 _LAST_S = 1.0
-"""Callbacks and cancelled steps get this long even after the deadline, all together."""
+"""The time that callbacks and cancelled steps get in total, even after the deadline."""
 _PROCESS_CLEANUP_S = 1.5
-"""Steps in processes get this long before that. Both must fit into `exit.CLEANUP_S`."""
+"""The time that steps in processes get to clean up, before `_LAST_S` begins. The sum must fit into `exit.CLEANUP_S`."""
 _log = logging.getLogger("osprotocol")
 
 
 class Shutdown:
-    """Stops a worker. No run is cancelled.
+    """Stops a worker, without cancelling any run. The engine calls `begin`, `finish` and `close_store` in order.
 
     Attributes:
         grace_s: the time that running steps have to finish.
-        keeps_runs: steps were still executing at the deadline, so this worker owns their runs until the process ends.
+        keeps_runs: whether the worker keeps runs until the process ends, because their steps were still executing at
+            the deadline.
     """
 
     def __init__(self, worker: Worker, grace_s: float) -> None:
@@ -36,7 +45,10 @@ class Shutdown:
         self._programs: StepPrograms | None = None
 
     def own_programs(self) -> None:
-        """In a process of `osp`, let the programs of steps that are given up end with it."""
+        """Arrange for the subprocesses of steps that are given up to be killed when this process exits.
+
+        This applies only on Linux, and only if osprotocol ends the process itself.
+        """
         if process_exit.is_ours and sys.platform == "linux":
             self._programs = StepPrograms(self._worker)
             process_exit.program_killers.append(self._programs.kill)
@@ -48,12 +60,12 @@ class Shutdown:
 
     @property
     def left_s(self) -> float:
-        """The time until the deadline."""
+        """The time that remains until the deadline, or 0 after it. Available only after `begin`."""
         assert self._deadline_s is not None, "only after begin"
         return max(0.0, self._deadline_s - loop_s(self._worker.loop))
 
     def begin(self) -> None:
-        """Take no more runs and begin no more steps. The grace time starts with the first call."""
+        """Claim no more runs and start no more steps. The first call starts the grace period."""
         worker = self._worker
         if self._deadline_s is None:
             self._deadline_s = loop_s(worker.loop) + self.grace_s
@@ -67,30 +79,35 @@ class Shutdown:
         worker = self._worker
         self.begin()
         with contextlib.suppress(OSProtocolError):
-            await worker.writer.drain()  # claims in flight begin, and are then released
+            # Claims that are being committed still get attempts, which the second `begin` parks.
+            await worker.writer.drain()
         self.begin()
         if worker.running.steps:
+            # Recorded before the wait, in case the process is killed during the grace period.
             self._record_stop()
         await worker.wait_until_idle(self.left_s)
-        await worker.processes.stop_steps_of([one.barrier for one in worker.attempts.values()], _PROCESS_CLEANUP_S)
+        await worker.processes.stop_steps_of(
+            [attempt.barrier for attempt in worker.attempts.values()], _PROCESS_CLEANUP_S
+        )
         if self._programs is not None:
+            # This must come first: a cancelled step may end its subprocess, and orphan the children of that.
             self._programs.note()
         self._give_up_steps()
         self._deadline_s = loop_s(worker.loop) + max(self.left_s, _LAST_S)
         while worker.tasks.pending and self.left_s:
             await asyncio.wait(worker.tasks.pending, timeout=self.left_s)
-        stuck = [task for attempt in worker.attempts.values() for task in attempt.scheduler.branches]
-        for task in stuck:
+        remaining_branches = [task for attempt in worker.attempts.values() for task in attempt.scheduler.branches]
+        for task in remaining_branches:
             task.cancel()
-        if stuck:
-            await asyncio.wait(stuck, timeout=min(self.left_s, _LAST_S))
+        if remaining_branches:
+            await asyncio.wait(remaining_branches, timeout=min(self.left_s, _LAST_S))
         worker.running.parts.close()
         worker.threads.shutdown(wait=False)
         await worker.processes.close(self.left_s)
         process_exit.has_leftovers |= process_exit.is_ours and worker.running.has_given_up
 
     def close_store(self) -> None:
-        """Close the store. Runs that were kept are released only when the process ends."""
+        """Close the store, unless the worker keeps runs. Those are released only when the process ends."""
         if self.keeps_runs:
             process_exit.releases.append(self._release)
         else:
@@ -103,6 +120,7 @@ class Shutdown:
             store.close()
 
     def _give_up_steps(self) -> None:
+        """Unwind all remaining attempts, and release their runs unless the worker has to keep them."""
         worker = self._worker
         names = ", ".join(sorted({repr(step.name) for step in worker.running.steps}))
         if names:
@@ -112,12 +130,14 @@ class Shutdown:
                 self.grace_s,
                 names,
             )
-        # Python cannot stop a thread, and async code may have started one: only the end of the process stops both.
-        executing = {step.run for step in worker.running.steps}
-        executing.update(one.claim for one in worker.attempts.values() if one.claim.state.abandoned_step is not None)
-        self.keeps_runs = process_exit.is_ours and bool(executing)
+        # Async steps count too, because they may have started a thread, which only the end of the process stops.
+        executing_claims = {step.run for step in worker.running.steps}
+        executing_claims.update(
+            attempt.claim for attempt in worker.attempts.values() if attempt.claim.state.abandoned_step is not None
+        )
+        self.keeps_runs = process_exit.is_ours and bool(executing_claims)
         for attempt in list(worker.attempts.values()):
-            if self.keeps_runs and attempt.claim in executing:
+            if self.keeps_runs and attempt.claim in executing_claims:
                 attempt.eviction.leave(None)
             else:
                 attempt.eviction.park_now()
@@ -125,6 +145,6 @@ class Shutdown:
             self._record_stop()
 
     def _record_stop(self) -> None:
-        """Record the stop, so that the end of this process no longer counts as a crash against its runs."""
+        """Mark the worker as stopping, so that the end of this process does not count as a crash against its runs."""
         key = self._worker.key
         self._worker.writer.put_quietly(lambda transaction: transaction.execute("stop_worker", key, transaction.now))

@@ -1,4 +1,12 @@
-"""Fires due timers: the sleeps, deadlines, expiries and retries of all runs, schedules, step limits and ``keep``."""
+"""Fires what is due: the sleeps, deadlines, expiries and retries of runs, schedules, step limits and deletions.
+
+Due times are stored in the database, so a worker needs only one timer in memory, set to the earliest of them. When that
+fires, a *sweep* handles a batch of due *items* in one transaction, and finds out when to sweep next. An item is a run,
+given by its key, or a schedule, given by its name. Every worker sweeps the whole database.
+
+A sweep cannot handle the timeout of a claimed run, on which only the run's worker decides. Until that worker has done
+so, the run stays due, and is called *undecided*.
+"""
 
 from __future__ import annotations
 
@@ -19,15 +27,26 @@ from osprotocol.errors import CorruptDatabaseError
 _DUE_AT_ONCE = 500
 _DELETED_AT_ONCE = 100
 _OTHERS_DUE_US = US_PER_S
+"""How long a due run that another worker owns is left to that worker, and how often it is checked after that."""
 _POSTPONED_US = 10 * US_PER_S
+"""How long an item or a deletion that has failed waits for its next try."""
 
 
 class _Due(NamedTuple):
-    """The runs that a sweep handles, and when the next stored timer, expiry, deletion and step limit are due."""
+    """The runs that a sweep handles, and the next due times in the database. A time is None if there is none.
+
+    Attributes:
+        keys: the runs whose timer or expiry the sweep handles.
+        event_by_key: the number of the last event of each run with a due timer that the sweep handles, or skips as
+            undecided.
+        timer_at: the next timer of a run that is not due yet.
+        expires_at: the next expiry of a run that is not due yet.
+        delete_at: the first end of a run's ``keep``, which may be in the past.
+        step_limit_at: the first timer of a step's limit, which may be in the past.
+    """
 
     keys: list[int]
     event_by_key: dict[int, int]
-    """The last event of each run with a due timer that the sweep handles, or skips as undecided."""
     timer_at: int | None
     expires_at: int | None
     delete_at: int | None
@@ -35,7 +54,14 @@ class _Due(NamedTuple):
 
 
 class _Swept(NamedTuple):
-    """This worker's runs in a batch, the runs that the next batch skips, and when to sweep and to delete next."""
+    """The result of a sweep.
+
+    Attributes:
+        ours: the keys of the due runs that this worker owns, whose timeouts it must check.
+        undecided_event_by_key: the runs that the next sweep skips, unless they have a newer event than this.
+        sweep_at: when to sweep next; None if nothing is scheduled.
+        delete_at: when the next run is due for deletion; None if none is.
+    """
 
     ours: list[int]
     undecided_event_by_key: dict[int, int]
@@ -46,38 +72,48 @@ class _Swept(NamedTuple):
 class DueTimers:
     """One timer for the whole database, set to the earliest due instant.
 
-    Its items are runs, by key, and schedules, by name. An item that fails is postponed.
+    No item may block the others. An item that fails is postponed. And the worker of an undecided run may be slow or
+    frozen, so the sweeps that follow a full batch skip such runs while they are unchanged. Otherwise those runs could
+    fill every batch, and later timers would never fire.
 
-    A timeout stays due until the run's worker decides on it, and that worker may be slow or frozen. The batches that
-    follow a full one skip such undecided runs while they are unchanged, or they would never reach the later timers.
+    Args:
+        on_deleted: called after each batch of deletions of runs whose ``keep`` has passed.
     """
 
     def __init__(self, worker: Worker, on_deleted: Callable[[], None]) -> None:
         self._on_deleted = on_deleted
         self._is_deleting = False
         self._delete_from = 0
+        """After a failed deletion, the earliest instant for the next try."""
         self._worker = worker
         self._writer = worker.writer
         self._clock = worker.clock
         self._timer: Timer | None = None
         self._when: int | None = None
+        """The instant to which the timer is set; None if it is not set."""
         self._sweeping = False
         self._noted: int | None = None
+        """The earliest instant passed to `note` during the current sweep."""
         self._stopped = False
         self._at_once = _DUE_AT_ONCE
+        """The current batch size. It drops to 1 when an item fails a commit, and doubles with each success."""
         self._items: list[int | str] = []
+        """The items of the current or last sweep, among which the cause of a failed commit is sought."""
         self._retry_at_by_item: dict[int | str, int] = {}
+        """The postponed items, each with the instant at which it is tried again."""
         self._undecided_event_by_key: dict[int, int] = {}
         self._rejections: tuple[type[Exception], ...] = ()
+        """The store's errors that are caused by the written data. Only a transaction knows them, so a sweep copies
+        them."""
 
-    def note(self, due: int | None) -> None:
-        """Make sure that the timer fires no later than `due`."""
-        if due is None or self._stopped:
+    def note(self, due_at: int | None) -> None:
+        """Make sure that the timer fires no later than `due_at`. None is ignored."""
+        if due_at is None or self._stopped:
             return
         if self._sweeping:
-            self._noted = due if self._noted is None else min(self._noted, due)
-        elif self._when is None or due < self._when:
-            self._arm(due)
+            self._noted = due_at if self._noted is None else min(self._noted, due_at)
+        elif self._when is None or due_at < self._when:
+            self._arm(due_at)
 
     def _arm(self, when: int) -> None:
         if self._timer is not None:
@@ -86,14 +122,14 @@ class DueTimers:
         self._timer = self._clock.call_at(when, self.sweep)
 
     def sweep(self) -> None:
-        """Handle a bounded batch of due items, and set the timer for the next."""
+        """Queue a sweep, unless one is in progress. It handles a batch of due items, and sets the timer again."""
         if self._sweeping or self._stopped:
             return
         self._sweeping, self._when, self._noted, self._items = True, None, None, []
         self._writer.put(FunctionOperation(self._do_due, self._done))
 
     def _do_due(self, transaction: Transaction) -> _Swept:
-        """Fire a batch of timers and schedules."""
+        """Fire a batch of due timers and schedules in a transaction, and work out when to sweep next."""
         now = transaction.now
         self._items = []
         self._rejections = transaction.rejections
@@ -101,7 +137,7 @@ class DueTimers:
 
         due = self._find_due(transaction)
         self._items += due.keys
-        ours = self._run_timers(transaction, due.keys)
+        owned_keys = self._run_timers(transaction, due.keys)
         upcoming = [due.timer_at, due.expires_at, *self._further_timers(transaction)]
         if due.step_limit_at is not None:
             upcoming.append(step_queues.open_due(transaction, due.step_limit_at))
@@ -110,77 +146,86 @@ class DueTimers:
         upcoming += [tick_at, *self._retry_at_by_item.values()]
         undecided = {}
         if len(self._items) >= self._at_once:
-            upcoming.append(now)  # more may be due
+            upcoming.append(now)  # The batch was full, so more may be due.
             undecided = _unchanged(transaction, due.event_by_key)
         elif due.keys or self._undecided_event_by_key:
-            upcoming.append(now + _OTHERS_DUE_US)  # another worker may have to decide on a timeout
+            upcoming.append(now + _OTHERS_DUE_US)  # Another worker may have yet to decide on a timeout.
         sweep_at = min((at for at in upcoming if at is not None), default=None)
-        return _Swept(ours, undecided, sweep_at, due.delete_at)
+        return _Swept(owned_keys, undecided, sweep_at, due.delete_at)
 
     def _find_due(self, transaction: Transaction) -> _Due:
         """Find a batch of runs with a due timer or expiry, except those that are postponed or undecided."""
         now = transaction.now
         postponed = self._retry_at_by_item
-        most = self._at_once + len(postponed) + len(self._undecided_event_by_key)
-        rows = transaction.rows("due_runs", now, self._worker.key, now - _OTHERS_DUE_US, most)
+        # The query also returns the runs that are skipped below, so it must return that many more.
+        limit = self._at_once + len(postponed) + len(self._undecided_event_by_key)
+        rows = transaction.rows("due_runs", now, self._worker.key, now - _OTHERS_DUE_US, limit)
+        # A row is a run's key and last event, so the intersection has the undecided runs that have not changed.
         skipped = {key for key, _ in self._undecided_event_by_key.items() & rows}
-        found = [key for key, _ in rows if key not in skipped]
+        candidates = [key for key, _ in rows if key not in skipped]
         [(timer_at, expires_at, delete_at, step_limit_at)] = transaction.rows("next_due", now)
         if expires_at is not None and expires_at <= now:
-            expiring = transaction.rows("expiring_runs", now, most)
-            found += [key for key, at in expiring if at <= now]
+            expiring = transaction.rows("expiring_runs", now, limit)
+            candidates += [key for key, at in expiring if at <= now]
             expires_at = next((at for _, at in expiring if at > now), None)
-        keys = [key for key in found if key not in postponed][: self._at_once]
-        reached = skipped.union(keys)
-        event_by_key = {key: event for key, event in rows if key in reached}
+        keys = [key for key in candidates if key not in postponed][: self._at_once]
+        covered_keys = skipped.union(keys)
+        event_by_key = {key: event for key, event in rows if key in covered_keys}
         return _Due(keys, event_by_key, timer_at, expires_at, delete_at, step_limit_at)
 
     def _further_timers(self, transaction: Transaction) -> list[int]:
-        """Return the instants that ``next_due`` misses: timers set in this commit, and those left to a run's worker."""
+        """Return the instants that the query ``next_due`` misses.
+
+        These are the timers that this transaction has set, and the instant at which a due run is no longer left to the
+        worker that owns it.
+        """
         now = transaction.now
         unstored = [state.due_at for state in transaction.states() if state.due_at is not None and state.due_at > now]
         elsewhere = transaction.rows("due_elsewhere", now - _OTHERS_DUE_US, now, self._worker.key)
         return unstored + [at + _OTHERS_DUE_US for (at,) in elsewhere if at is not None]
 
     def _run_timers(self, transaction: Transaction, keys: list[int]) -> list[int]:
-        """Fire or postpone the timer of each run. Return the runs that this worker has."""
-        ours = []
+        """Fire or postpone the timer of each run, and return the keys of the runs that this worker owns."""
+        owned_keys = []
         transaction.preload(keys)
         for key, (is_ours, delay_us) in zip(keys, transaction.for_each(self._run_timer, keys), strict=True):
             if is_ours:
-                ours.append(key)
+                owned_keys.append(key)
             if delay_us:
                 self._retry_at_by_item[key] = transaction.now + delay_us
-        return ours
+        return owned_keys
 
     def _run_timer(self, transaction: Transaction, key: int) -> tuple[bool, int]:
-        """Return whether this worker has the run, and by how long its timer is postponed."""
-        failed, is_ours, liveness = len(transaction.item_errors), False, self._worker.store.liveness
+        """Fire a run's timer. Return whether this worker owns the run, and for how long to postpone it, or 0."""
+        earlier_error_count, is_ours, liveness = len(transaction.item_errors), False, self._worker.store.liveness
         with transaction.isolated(f"cannot run the timer of the run in row {key}"):
             state = transaction.state(key)
             is_ours = state.owner == self._worker.key
             if not is_ours and state.owner and state.cancel_deadline and not liveness.is_surely_alive(state.owner):
-                return False, _OTHERS_DUE_US  # if its worker has died, the next one does the cleanup
+                # Do not cut off the cleanup after a cancel yet. If the run's worker has died, the next worker does that
+                # cleanup.
+                return False, _OTHERS_DUE_US
             if _is_left_to_its_worker(state, transaction.now):
-                return is_ours, 0  # a write would announce the due timer again, and start the next sweep at once
-            after = transaction.apply(key, c.TimerDue()).state
-            if state.cancel_deadline and cleanup_problem(after):
-                cleanups.report_unfinished(transaction, [after])
-        return is_ours, _POSTPONED_US if len(transaction.item_errors) > failed else 0
+                return is_ours, 0  # A write would announce the due timer again, and so start the next sweep at once.
+            new_state = transaction.apply(key, c.TimerDue()).state
+            if state.cancel_deadline and cleanup_problem(new_state):
+                cleanups.report_unfinished(transaction, [new_state])
+        return is_ours, _POSTPONED_US if len(transaction.item_errors) > earlier_error_count else 0
 
     def _take_schedule(self, name: str) -> bool:
-        """Return whether this sweep handles a due schedule: not if it is postponed, or a reduced batch is full."""
+        """Add a due schedule to this sweep and return True, unless it is postponed or a reduced batch is full."""
         if name in self._retry_at_by_item or (self._at_once < _DUE_AT_ONCE and len(self._items) >= self._at_once):
             return False
         self._items.append(name)
         return True
 
     def _done(self, operation: Operation) -> None:
+        """Handle the outcome of a sweep: have the worker check its timeouts, and set the timer for the next sweep."""
         self._sweeping = False
         if self._stopped:
             return
         self.note(self._noted)
-        if operation.error is not None:  # the writer has logged it
+        if operation.error is not None:  # The writer has logged the error.
             if self._items and self._is_of_an_item(operation.error):
                 self._find_failing_item(operation.error)
             else:
@@ -196,7 +241,10 @@ class DueTimers:
             self._delete_at(max(swept.delete_at, self._delete_from))
 
     def _delete_at(self, when: int) -> None:
-        """Delete a batch of runs whose ``keep`` has passed: in an operation of its own, which cannot fail a sweep."""
+        """Delete a batch of runs whose ``keep`` has passed, or set the timer if `when` is in the future.
+
+        The deletion is an operation of its own, so that it cannot fail a sweep.
+        """
         if when > self._clock.now():
             self.note(when)
         else:
@@ -205,6 +253,7 @@ class DueTimers:
             self._writer.put(FunctionOperation(delete, self._deleted))
 
     def _deleted(self, operation: Operation) -> None:
+        """Handle the outcome of a deletion, and sweep again to learn when the next one is due."""
         self._is_deleting = False
         if operation.error is not None:
             self._delete_from = self._clock.now() + _POSTPONED_US
@@ -213,27 +262,28 @@ class DueTimers:
         self.note(self._clock.now())
 
     def _is_of_an_item(self, error: BaseException) -> bool:
-        """Return whether one item can have failed the whole commit. Otherwise the database itself has failed."""
+        """Return whether a single item can have caused a commit's error, as opposed to a failure of the database."""
         return isinstance(error, CorruptDatabaseError) or isinstance(error.__cause__, self._rejections)
 
     def _find_failing_item(self, error: BaseException) -> None:
-        """Continue one item at a time, until an item fails alone, and postpone that one."""
+        """After a failed commit, sweep again with a batch of one. If an item has failed alone, postpone it."""
         if len(self._items) == 1:
             [item] = self._items
             self._retry_at_by_item[item] = self._clock.now() + _POSTPONED_US
-            what = f"start schedule {item}" if isinstance(item, str) else f"run the timer of the run in row {item}"
-            self._worker.errors.report(f"cannot {what}", error)
+            action = f"start schedule {item}" if isinstance(item, str) else f"run the timer of the run in row {item}"
+            self._worker.errors.report(f"cannot {action}", error)
         self._at_once = 1
         self._arm(self._clock.now())
 
     def stop(self) -> None:
+        """Cancel the timer, and start no more sweeps."""
         self._stopped = True
         if self._timer is not None:
             self._timer.cancel()
 
 
 def _is_left_to_its_worker(state: RunState, now: int) -> bool:
-    """Return whether all that is due of a run is a timeout, on which only its worker decides."""
+    """Return whether a claimed run is due only for its timeout, on which only its worker decides."""
     if state.owner is None:
         return False
     decision = decide(state, c.TimerDue(), now)
@@ -241,6 +291,6 @@ def _is_left_to_its_worker(state: RunState, now: int) -> bool:
 
 
 def _unchanged(transaction: Transaction, event_by_key: dict[int, int]) -> dict[int, int]:
-    """Return the entries of the runs that a transaction has not changed."""
+    """Return the entries of `event_by_key` whose runs the transaction has not changed."""
     changed = {state.key for state in transaction.states()}
     return {key: event for key, event in event_by_key.items() if key not in changed}

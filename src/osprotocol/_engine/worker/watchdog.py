@@ -1,4 +1,9 @@
-"""`Watchdog`: reports code that blocks the event loop."""
+"""`Watchdog`, which reports the user's code when it blocks the event loop.
+
+A blocking call in an async step, a callback or a workflow stalls every run of the worker. The blocked loop cannot
+report that itself, so a thread checks at an interval of `BLOCKED_LOOP_MS` whether the same code has been executing for
+that long. It only logs a warning, once for each stall.
+"""
 
 from __future__ import annotations
 
@@ -15,13 +20,18 @@ _log = logging.getLogger("osprotocol")
 
 
 class Watchdog:
-    """A thread that logs which step, callback or workflow code blocks the event loop, and where."""
+    """A thread that logs which step, callback or workflow blocks the event loop, and at which line.
+
+    Create it on the event loop's thread. It starts at once.
+    """
 
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
         self._stop = threading.Event()
         self._reported_since = 0.0
+        """The start of the stall that was reported last, which identifies that stall."""
         self._debugged_until_s = 0.0
+        """Until when a debugger may have stopped the program. That time does not count as a stall."""
         self._loop_thread = threading.get_ident()
         self._thread = threading.Thread(target=self._watch, name="osprotocol-watchdog", daemon=True)
         debugger.keep_running(self._thread)
@@ -35,7 +45,8 @@ class Watchdog:
 
     def _check(self, limit_s: float) -> None:
         if debugger.is_stopped():
-            self._debugged_until_s = monotonic_s() + limit_s  # the stop may last until just before the next check
+            # The debugger's stop may last until just before the next check.
+            self._debugged_until_s = monotonic_s() + limit_s
         if monotonic_s() - self._debugged_until_s < limit_s:
             return
         call = callback_by_thread.get(self._loop_thread)
@@ -45,6 +56,7 @@ class Watchdog:
             self._check_callback(call, limit_s)
 
     def _check_callback(self, call: CallbackCall, limit_s: float) -> None:
+        """Warn if a callback has been executing on the event loop for at least `limit_s`."""
         if call.since_s != self._reported_since and monotonic_s() - call.since_s >= limit_s:
             self._reported_since = call.since_s
             name = getattr(call.function, "__qualname__", type(call.function).__name__)
@@ -55,28 +67,32 @@ class Watchdog:
             _log.warning("run %s: %s", call.run_id, message, extra={"run_id": call.run_id})
 
     def _check_branch(self, limit_s: float) -> None:
+        """Warn if a branch of a run, in workflow code or an async step, has not yielded for at least `limit_s`."""
         stall = self._worker.stall
-        branch, since = stall.branch, stall.since
+        branch, since_s = stall.branch, stall.since
         step = None if branch is None else branch.step
-        if branch is None or since == self._reported_since or monotonic_s() - since < limit_s:
+        if branch is None or since_s == self._reported_since or monotonic_s() - since_s < limit_s:
             return
-        self._reported_since = since
+        self._reported_since = since_s
+        # The event loop may change the dict at any time, so this thread iterates over a copy.
         attempts = list(self._worker.attempts.values())
-        attempt = next((one for one in attempts if branch in one.scheduler.branches.values()), None)
+        attempt = next((candidate for candidate in attempts if branch in candidate.scheduler.branches.values()), None)
         if attempt is None:
             return
         step_name, _ = step or (None, None)
-        what = f"step {step_name!r}" if step else f"code of workflow {attempt.claim.workflow.name!r}"
+        culprit = f"step {step_name!r}" if step else f"code of workflow {attempt.claim.workflow.name!r}"
         message = (
-            f"{what} has blocked the event loop for over {limit_s:g} s at {self._where()}; "
+            f"{culprit} has blocked the event loop for over {limit_s:g} s at {self._where()}; "
             f"move the blocking code to a plain 'def' step, which runs in a thread"
         )
-        about = {"run_id": attempt.claim.id, "workflow": attempt.claim.workflow.name, "step": step_name}
-        _log.warning("run %s: %s", attempt.claim.id, message, extra=about)
+        log_fields = {"run_id": attempt.claim.id, "workflow": attempt.claim.workflow.name, "step": step_name}
+        _log.warning("run %s: %s", attempt.claim.id, message, extra=log_fields)
         attempt.claim.log("warning", message, step)
 
     def _where(self) -> str:
+        """Return the location of the code that the event loop's thread is executing."""
         return location_of_thread(self._loop_thread) or "an unknown line"
 
     def stop(self) -> None:
+        """Ask the thread to end, without waiting for it."""
         self._stop.set()
