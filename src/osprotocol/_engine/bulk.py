@@ -1,4 +1,12 @@
-"""Cancels, pauses, resumes or retries many runs in order, with one commit and a few reads for each batch."""
+"""Cancels, pauses, resumes or retries many runs, with one commit and a few reads for each batch.
+
+Acting on runs one by one would cost a sync and several round trips for each. `BulkAction` looks the runs up, orders
+them, and queues the writer operations of a whole batch at once, so that they share a commit. Each run still gets its
+own result.
+
+The cancel of a run with a ``before_cancel`` callback is at first only requested (``state.cancel == "asked"``). A worker
+then allows or vetoes it, which is called the verdict.
+"""
 
 from __future__ import annotations
 
@@ -32,11 +40,18 @@ from osprotocol.protocol.events import CANCELLING, BulkResult
 from osprotocol.protocol.run import RunStatus
 
 _EVENTS_AT_ONCE = 10_000
-"""How many events the retries of one commit may copy."""
+"""How many events the retries of one commit may copy. It also bounds the size of the families that are prefetched."""
 
 
 class _Member(NamedTuple):
-    """A run as it was found, under the `name` that the caller gave. `above` has its ancestors in a cancel."""
+    """One of the runs that a bulk action applies to.
+
+    Attributes:
+        name: the run's id as the caller gave it, which may be shortened. The result is reported under this name.
+        run: the state at the time of the lookup, which may be outdated by the time of the commit.
+        who: the person for whom a server acts, with an idempotency key for this run alone; None outside a server.
+        above: in a cancel, the ids of the run's ancestors that are being cancelled too, outermost first.
+    """
 
     name: str
     run: RunState
@@ -44,42 +59,66 @@ class _Member(NamedTuple):
     above: tuple[str, ...] = ()
 
 
-def _acting_on(name: str, who: Acting | None) -> Acting | None:
-    """Return the caller with an ``Idempotency-Key`` for one run, so that a repeated action reaches the others."""
-    if who is None or not who.reply_key:
-        return who
-    return replace(who, reply_key=f"{who.reply_key}\n{name}")
+def _acting_on(name: str, actor: Acting | None) -> Acting | None:
+    """Return the actor with an ``Idempotency-Key`` that is specific to one run.
+
+    A key can be used for only one change. With a key for each run, a repeated request still reaches the runs that the
+    first request missed.
+    """
+    if actor is None or not actor.reply_key:
+        return actor
+    return replace(actor, reply_key=f"{actor.reply_key}\n{name}")
 
 
 def _in_order(members: list[_Member], command: c.ControlCommand) -> list[_Member]:
-    """Return the runs in the order of their results. Runs that become ready keep the order of their starts."""
+    """Return the runs in the order in which their results are reported.
+
+    A cancel or pause keeps the caller's order. A resume or retry makes runs ready, so it goes oldest first, and workers
+    claim the runs in the order of their starts. A resume also puts children right before their parent, whose resume
+    would otherwise resume them before their own turn.
+    """
     if not isinstance(command, c.Resume | c.RetryRun):
         return members
     members = sorted(members, key=lambda member: member.run.key)
     if isinstance(command, c.Resume):
-        ids = families_in_order((member.run.id, member.run.parent_id) for member in members)
-        place_by_id = {run_id: place for place, run_id in enumerate(ids)}
-        members.sort(key=lambda member: place_by_id[member.run.id])
+        ordered_ids = families_in_order((member.run.id, member.run.parent_id) for member in members)
+        index_by_id = {run_id: index for index, run_id in enumerate(ordered_ids)}
+        members.sort(key=lambda member: index_by_id[member.run.id])
     return members
 
 
 def _parents_first(members: list[_Member], reader: Reader) -> list[_Member]:
-    """Move each run right behind its ancestors, so that a family mostly shares a commit."""
-    place_by_id = {one.run.id: place for place, one in enumerate(members)}
-    parent_by_id = {one.run.id: one.run.parent_id for one in members}
-    while missing := sorted({one for one in parent_by_id.values() if one and one not in parent_by_id}):
-        for run_id, found in find_each(reader, missing, find_run).items():
-            parent_by_id[run_id] = found.parent_id if isinstance(found, RunState) else None
+    """Return the runs with `above` filled in, and each run moved right behind those of its ancestors that are listed.
 
-    def down_to(run_id: str | None) -> tuple[str, ...]:
-        return () if run_id is None else down_to(parent_by_id[run_id]) + (run_id,) * (run_id in place_by_id)
+    A family then mostly shares a commit. Ancestors that are not listed are read too, because they may link a listed run
+    to a listed grandparent.
+    """
+    index_by_id = {member.run.id: index for index, member in enumerate(members)}
+    parent_by_id = {member.run.id: member.run.parent_id for member in members}
+    while unloaded_ids := sorted(
+        {parent_id for parent_id in parent_by_id.values() if parent_id and parent_id not in parent_by_id}
+    ):
+        for run_id, run_or_error in find_each(reader, unloaded_ids, find_run).items():
+            parent_by_id[run_id] = run_or_error.parent_id if isinstance(run_or_error, RunState) else None
 
-    members = [one._replace(above=down_to(one.run.parent_id)) for one in members]
-    return sorted(members, key=lambda one: [place_by_id[run_id] for run_id in (*one.above, one.run.id)])
+    def selected_lineage(run_id: str | None) -> tuple[str, ...]:
+        return () if run_id is None else selected_lineage(parent_by_id[run_id]) + (run_id,) * (run_id in index_by_id)
+
+    members = [member._replace(above=selected_lineage(member.run.parent_id)) for member in members]
+    return sorted(members, key=lambda member: [index_by_id[run_id] for run_id in (*member.above, member.run.id)])
 
 
 class BulkAction:
-    """One command for many runs. Each run is an operation of its own, so its rejection affects no other."""
+    """Applies one command to many runs. Create an instance for each call of `results`.
+
+    Each run is a writer operation of its own, so its rejection affects no other run.
+
+    Attributes:
+        _batch: the runs whose operations are being committed.
+        _size: the most runs in a batch. It shrinks after a conflict, and doubles after each batch, up to a page.
+        _transaction: the transaction in which the last operation was executed, to notice when a new one begins.
+        _reached: the index in `_batch` at which that transaction began; -1 before the batch's first transaction.
+    """
 
     def __init__(self, worker: Worker, router: ChangeRouter, command: c.ControlCommand) -> None:
         self._worker, self._router, self._command = worker, router, command
@@ -90,17 +129,26 @@ class BulkAction:
         self._reached = -1
 
     async def results(self, names: Sequence[str], find: Find) -> AsyncIterator[BulkResult]:
-        """Act on the runs, and yield each result once it is durable."""
+        """Apply the command to the runs, and yield each run's result once it is durable.
+
+        The results of failed lookups come first, and the others follow in the order of `_in_order`.
+
+        Args:
+            names: the ids of the runs, which may be shortened.
+            find: looks up one run by its id, or raises the error that becomes the run's result.
+        """
         readers = self._worker.readers
-        who = acting.get()
+        actor = acting.get()
         members: list[_Member] = []
-        for at in range(0, len(names), limits.PAGE_SIZE):
-            page = await readers.read(partial(find_each, names=names[at : at + limits.PAGE_SIZE], find=find))
-            for name, found in page.items():
-                if isinstance(found, OSProtocolError):
-                    yield rejected(name, found)
+        for offset in range(0, len(names), limits.PAGE_SIZE):
+            run_or_error_by_name = await readers.read(
+                partial(find_each, names=names[offset : offset + limits.PAGE_SIZE], find=find)
+            )
+            for name, run_or_error in run_or_error_by_name.items():
+                if isinstance(run_or_error, OSProtocolError):
+                    yield rejected(name, run_or_error)
                 else:
-                    members.append(_Member(name, found, _acting_on(name, who)))
+                    members.append(_Member(name, run_or_error, _acting_on(name, actor)))
 
         pending = _in_order(members, self._command)
         unreported = deque(member.name for member in pending)
@@ -108,6 +156,7 @@ class BulkAction:
         if cancels_children:
             pending = await readers.read(partial(_parents_first, pending))
 
+        # Runs may be committed in another order than they are reported, so a result waits for those before it.
         result_by_name: dict[str, BulkResult] = {}
         while pending:
             result_by_name |= await self._act_on_batch(pending)
@@ -115,31 +164,39 @@ class BulkAction:
                 yield result_by_name[unreported.popleft()]
 
     async def _act_on_batch(self, pending: list[_Member]) -> dict[str, BulkResult]:
-        """Act on the first of the pending runs. Remove those that are done, and return their results by name."""
+        """Commit the next batch of pending runs, and return the results by name.
+
+        Runs that have a result are removed from `pending`. Deferred runs stay at its front, for the next batch.
+        """
         self._batch = pending[: self._size]
         self._reached = -1
         if isinstance(self._command, c.RetryRun):
-            lengths = list(accumulate(member.run.length for member in self._batch))
-            del self._batch[bisect_right(lengths, _EVENTS_AT_ONCE, lo=1) :]
+            event_totals = list(accumulate(member.run.length for member in self._batch))
+            # A retry copies its run's journal, so limit the events in the batch, but always keep one run.
+            del self._batch[bisect_right(event_totals, _EVENTS_AT_ONCE, lo=1) :]
         results = await asyncio.gather(*map(self._result_of, range(len(self._batch))))
         deferred = [member for member, result in zip(self._batch, results, strict=True) if result is None]
         pending[: len(results)] = deferred
         self._size = min(2 * self._size, limits.PAGE_SIZE)
         return {result.run_id: result for result in filter(None, results)}
 
-    async def _result_of(self, number: int) -> BulkResult | None:
-        """Act on one run of the batch. Return None if it has to wait for the next batch."""
-        name, run, *_ = self._batch[number]
+    async def _result_of(self, index: int) -> BulkResult | None:
+        """Commit the command for one run of the batch, and return the run's result; None if the run is deferred.
+
+        If a worker has to allow the cancel, this also waits a limited time for the verdict.
+        """
+        name, run, *_ = self._batch[index]
         command, verdict, message = self._command, Verdict(), None
+        # Generate the id outside the operation, which the writer may execute more than once.
         new_id = self._worker.ids.run_id(self._clock.now()) if isinstance(command, c.RetryRun) else ""
 
-        def watch(state: object) -> None:
+        def watch_for_verdict(state: object) -> None:
             if isinstance(state, RunState) and state.cancel == "asked":
                 self._router.watch(run.key, verdict.on_update)
 
         try:
             state = await self._writer.execute(
-                partial(self._apply, number, new_id), force_sync=True, on_durable=watch, is_pure=True
+                partial(self._apply, index, new_id), force_sync=True, on_durable=watch_for_verdict, is_pure=True
             )
             if not isinstance(state, RunState):
                 return state
@@ -158,55 +215,80 @@ class BulkAction:
             message = PAUSING
         return BulkResult(run_id=name, ok=True, status=status, message=message)
 
-    def _apply(self, number: int, new_id: str, transaction: Transaction) -> RunState | BulkResult | None:
+    def _apply(self, index: int, new_id: str, transaction: Transaction) -> RunState | BulkResult | None:
+        """Execute the writer operation for one run of the batch, and return what `_decide` returns.
+
+        The first operation in each transaction prefetches the rows for the rest of the batch. A run beyond the current
+        batch size is deferred, which returns None.
+        """
         if transaction is not self._transaction and not transaction.is_dry:
-            if number <= self._reached:  # after a conflict: a large batch could lose to busy workers every time
+            # A new transaction that begins no further into the batch than the last one is a retry after a conflict.
+            # Shrink the batch, because a large one could lose to busy workers every time.
+            if index <= self._reached:
                 self._size = max(1, min(self._size, len(self._batch)) // 4)
             self._transaction = transaction
-            self._reached = number
-            self._prefetch(transaction, self._batch[number : self._size])
-        if number >= self._size:
+            self._reached = index
+            self._prefetch(transaction, self._batch[index : self._size])
+        if index >= self._size:
             return None
-        transaction.now = max(transaction.now, self._clock.now())  # workers claim runs by the instant they got ready
+        # Workers claim runs in the order in which they became ready, so let the time advance between the runs.
+        transaction.now = max(transaction.now, self._clock.now())
         try:
-            return self._decide(transaction, self._batch[number], new_id)
+            return self._decide(transaction, self._batch[index], new_id)
         except CorruptDatabaseError as damage:  # raising it would fail the whole batch
             transaction.drop()
-            return rejected(self._batch[number].name, damage)
+            return rejected(self._batch[index].name, damage)
 
     def _decide(self, transaction: Transaction, member: _Member, new_id: str) -> RunState | BulkResult | None:
-        (name, run, who, above), command = member, self._command
+        """Apply the command to one run in the transaction. `new_id` is the id for the new run of a retry.
+
+        Returns:
+            The run's state, from which the caller builds the result; a finished result; or None to defer the run to the
+            next batch.
+
+        Raises:
+            RunNotFoundError: the run was deleted after the lookup. Another run may have its key by now.
+        """
+        (name, run, actor, selected_ancestor_ids), command = member, self._command
         if (state := transaction.state_if_any(run.key)) is None or state.id != run.id:
             raise RunNotFoundError(name)
-        if above and state.status is RunStatus.CANCELLED and not run.is_final:
-            return state  # the cancel of an ancestor has ended it
-        for ancestor in ancestors(state, transaction.state_if_any) if above and not state.is_final else ():
-            if ancestor.cancel == "asked" and ancestor.id in above:
-                if any(one.run.key == ancestor.key for one in self._batch):
-                    return None  # the next batch has the verdict
-                # No worker has come to judge. When one does, its verdict holds for this run too.
+        if selected_ancestor_ids and state.status is RunStatus.CANCELLED and not run.is_final:
+            return state  # the cancel of an ancestor has ended the run since the lookup
+        # If the cancel of a listed ancestor awaits its verdict, leave this run alone: that cancel may be vetoed.
+        for ancestor in (
+            ancestors(state, transaction.state_if_any) if selected_ancestor_ids and not state.is_final else ()
+        ):
+            if ancestor.cancel == "asked" and ancestor.id in selected_ancestor_ids:
+                if any(other.run.key == ancestor.key for other in self._batch):
+                    return None  # this batch waits for the verdict, so defer the run
+                # An earlier batch waited for the verdict in vain. When a worker gives it, it applies to this run too.
                 return BulkResult(run_id=name, ok=True, status=state.status, message=CANCELLING)
         if not isinstance(command, c.RetryRun):
-            return transaction.apply(run.key, command, actor=who).state
-        new = retry_fork.NewRun(new_id, "retry", None, command.again or name in command.again_for, command.by, who)
-        check_person(new.by)
-        retry_fork.retry_or_fork(transaction, run.key, new)
+            return transaction.apply(run.key, command, actor=actor).state
+        new_run = retry_fork.NewRun(
+            new_id, "retry", None, command.again or name in command.again_for, command.by, actor
+        )
+        check_person(new_run.by)
+        retry_fork.retry_or_fork(transaction, run.key, new_run)
         return state
 
     def _prefetch(self, transaction: Transaction, members: Sequence[_Member]) -> None:
-        runs, since = [one.run for one in members], transaction.replies_since
+        """Load the rows that the operations of these runs will read, in a few round trips for all of them."""
+        runs, replies_since = [member.run for member in members], transaction.replies_since
         keys = [(run.key,) for run in runs]
-        actors = (one.who for one in members if one.who)
-        transaction.prefetch("find_reply", ((who.reply_key, since) for who in actors if who.reply_key))
+        actors = (member.who for member in members if member.who)
+        transaction.prefetch("find_reply", ((actor.reply_key, replies_since) for actor in actors if actor.reply_key))
         transaction.preload(key for run in runs for key in (run.key, run.parent) if key is not None)
         if isinstance(self._command, c.RetryRun):
             transaction.prefetch("events_of_run", ((run.key, run.chapter - 1, ALL_ROWS) for run in runs))
             transaction.prefetch("taken_by", keys)
             transaction.prefetch("requests_of_run", keys)
+            # Also load the descendants, if there are any and not too many.
             if len(runs) < len(family := transaction.prefetch("family", keys)) <= _EVENTS_AT_ONCE:
                 transaction.preload(key for key, _, _ in family)
                 transaction.prefetch("requests_of_run", ((key,) for key, _, _ in family))
                 transaction.prefetch("load_run_by_id", ((run_id,) for _, run_id, _ in family))
         else:
+            # The command is passed on to the descendants, so load them one generation at a time.
             while keys := transaction.prefetch("children", keys):
                 transaction.preload(key for (key,) in keys)

@@ -1,4 +1,12 @@
-"""`ChangeRouter`: passes committed changes to the worker, the timers, listeners, subscribers and callbacks."""
+"""`ChangeRouter`: passes committed changes to everything in this process that depends on them.
+
+The engine calls `distribute` after each of its own commits, and the `ChangeFeed` calls it with the commits of other
+processes. The changes go to the worker, the timers, the callbacks, the listeners (which receive the updates of one run)
+and the subscribers (`asyncio.Event` objects that any commit sets).
+
+The router is also the store's `ChangeFilter`: it says which commits of other processes matter here, so that the store
+can skip the rest. The store calls those methods from any thread. Everything else runs on the event loop.
+"""
 
 from __future__ import annotations
 
@@ -23,21 +31,27 @@ from osprotocol.engine import Listener
 from osprotocol.protocol.run import RunStatus
 
 _LAST_CHANGE_S = 6.0
-"""Long enough for the scan that finds a change whose notification was lost."""
+"""The longest wait for a run's last change. It allows for the scan that finds a change whose notification was lost."""
 
 
 class ChangeRouter(ChangeFilter):
     """Routes the changes of this process and, while anything here depends on them, those of other processes.
 
     Args:
+        worker: this process's worker object, which exists even if the process executes no runs.
+        timers: is notified of each time at which a run becomes due.
         watch: signals the commits of other processes; None if they have to be polled for.
-        on_deleted: called when runs were deleted.
+        on_deleted: called when runs were deleted, or may have been lost in a failover.
 
     Attributes:
-        listeners: are called with the updates of single runs.
+        listeners: the listeners of single runs.
         feed: delivers the commits of other processes.
-        membership: set if this process executes runs.
-        on_failover: called when another server has taken over, which may lack commits.
+        membership: the worker's registration; None unless this process executes runs.
+        on_failover: functions to call when another PostgreSQL server has taken over, which may lack commits.
+        _outdated: the keys of the runs whose listeners have had no update since the last failover.
+        _served: caches the names of the queues and workflows that the worker serves.
+        _called_back: the same, but only with the workflows that have callbacks.
+        _statuses: caches the statuses for which a workflow of this process declares a callback.
     """
 
     def __init__(
@@ -49,6 +63,7 @@ class ChangeRouter(ChangeFilter):
         self._timers = timers
         self._on_deleted = on_deleted
         self._subscribers: dict[asyncio.Event, None] = {}
+        # The values of the store's counters that were last seen. A difference means that there is news.
         self._deletions = self._external_commits = self._failovers = self._lossy_failovers = 0
         self._outdated: set[int] = set()
         self._is_reloading = self._is_closed = False
@@ -61,28 +76,40 @@ class ChangeRouter(ChangeFilter):
         self.feed = ChangeFeed(self._store, worker.writer, self.distribute, watch)
 
     def is_interested(self) -> bool:
+        """Return whether this process is a worker, or has a listener, a subscriber or a run with callbacks."""
         if self.membership is not None:
             return True
         return bool(self.listeners) or bool(self._subscribers) or self._worker.callbacks.has_runs_with_functions
 
     def is_waiting(self) -> bool:
+        """Return the same as `is_interested`, except that the listeners of runs that have ended do not count."""
         if self.membership is not None or self._subscribers or self._worker.callbacks.has_runs_with_functions:
             return True
         return self.listeners.has_unfinished()
 
     def may_lag(self) -> bool:
+        """Return whether the next commits may be noticed a moment late.
+
+        That is so for an idle worker that keeps losing the ready runs to other workers, if nothing else here waits for
+        a change.
+        """
         worker = self._worker
         if not worker.claimer.is_outpaced or worker.attempts or worker.warm.copies:
             return False
         return not (self._subscribers or self.listeners or worker.callbacks.has_runs_with_functions)
 
     def workflows(self, *, with_callbacks: bool = False) -> Iterable[str] | None:
+        """Return the names of the queues and workflows that the worker serves; None if it serves all.
+
+        With `with_callbacks`, workflows without callbacks are left out, and the result is empty if nothing in this
+        process has callbacks.
+        """
         if with_callbacks and not self._worker.callbacks.may_call:
             return ()
         return (self._called_back if with_callbacks else self._served).get(self._worker.queues)
 
     def _names_served(self, workflows: Workflows, *, with_callbacks: bool) -> frozenset[str] | None:
-        """Return the worker's queues and the workflows in them; None if it serves all."""
+        """Compute the result of `workflows` from all workflows that this process defines."""
         if self._worker.queues is None:
             return None
         served = filter(self._worker.serves, workflows.values())
@@ -90,7 +117,7 @@ class ChangeRouter(ChangeFilter):
         return frozenset(chain(names, self._worker.queues))
 
     def watch(self, key: int, listener: Listener | None) -> None:
-        """Call a listener with each update of a run, and start following other processes' commits."""
+        """Make sure that the changes of a run reach this process, and add `listener` for the run unless it is None."""
         if listener is not None:
             self.listeners.add(key, listener)
         if not self._store.is_local and key not in self._store.owned:
@@ -98,13 +125,17 @@ class ChangeRouter(ChangeFilter):
         self.feed.ensure()
 
     def subscribe(self, event: asyncio.Event) -> Callable[[], None]:
-        """Set an event after every commit of any process. Returns a function that unsubscribes."""
+        """Set `event` after every commit of any process. Return a function that unsubscribes."""
         self._subscribers[event] = None
         self.feed.ensure()
         return lambda: self._subscribers.pop(event, None)
 
     async def wait_for_last_change(self, run_id: str) -> None:
-        """Wait until the end of a run has reached the callbacks of its start. A read can show that end earlier."""
+        """Wait until the end of a run has been passed to the callbacks that were given at its start.
+
+        A read can show that the run has ended before its last change is distributed. After `_LAST_CHANGE_S`, this logs
+        a warning and returns.
+        """
         committed = asyncio.Event()
         unsubscribe = self.subscribe(committed)
         try:
@@ -126,13 +157,19 @@ class ChangeRouter(ChangeFilter):
             event.set()
 
     def watched_among(self, runs: set[int], is_served: bool = True) -> set[int]:
+        """Return those of the given run keys whose changes matter to this process.
+
+        A key does not show whether its run has callbacks here, so all keys are returned if any run might. If
+        `is_served` is False, the callbacks that workflows declare do not count, only those given at a start.
+        """
         callbacks = self._worker.callbacks
         if callbacks.may_call if is_served else callbacks.has_runs_with_functions:
             return runs
-        attempts, left, warm = self._worker.attempts, self._worker.left, self._worker.warm.copies
-        return {key for key in runs if key in self.listeners or key in attempts or key in left or key in warm}
+        attempts, left_to_others, warm = self._worker.attempts, self._worker.left, self._worker.warm.copies
+        return {key for key in runs if key in self.listeners or key in attempts or key in left_to_others or key in warm}
 
     def watched_runs(self) -> WatchedRuns | None:
+        """Return the runs that have a listener or callbacks of their start here; None for a worker, which needs all."""
         if self.membership is not None:
             return None
         return WatchedRuns(list(self.listeners), list(self._worker.callbacks.options_by_run))
@@ -141,7 +178,11 @@ class ChangeRouter(ChangeFilter):
         return self._statuses.get() if self._worker.callbacks.may_call else ()
 
     def distribute(self, changes: dict[int, Change]) -> None:
-        """Pass committed changes, from this process or another, to everything here that depends on them."""
+        """Pass committed changes, by run key, to everything here that depends on them.
+
+        This first handles what the store has noticed since the last call: failovers, deletions, other processes'
+        commits, ready runs and timers. So a call without changes has an effect too.
+        """
         if self._counters.failovers != self._failovers:
             self._on_failover()
         if self._outdated and not self._is_reloading:
@@ -172,42 +213,46 @@ class ChangeRouter(ChangeFilter):
         self._worker.callbacks.on_changes(changes)
 
     def _rewind(self, key: int, change: Change) -> None:
+        """Send a run's first update after a failover, which replaces any update with a higher event number."""
         update = StoredUpdate(self._store.loop_reader, change.state, change.events)
         update.may_rewind = True
         self._outdated.discard(key)
         self.listeners.tell(key, update, has_ended=change.state.ended_at is not None)
 
     def _on_failover(self) -> None:
-        """Distrust what this process knows of runs: the new server may lack their last events."""
+        """Mark what this process knows of runs as outdated, because the new server may lack their last events."""
         self._failovers, self._outdated = self._counters.failovers, set(self.listeners)
         self._on_deleted()
-        for call in self.on_failover:
-            call()
+        for callback in self.on_failover:
+            callback()
         if self._counters.lossy_failovers != self._lossy_failovers and self.membership is not None:
             self._lossy_failovers = self._counters.lossy_failovers
             self.membership.start_over()  # the worker may own runs again that it has parked or completed
 
     def _reload(self) -> None:
-        """Tell the listeners of the outdated runs where these stand. After an error, `distribute` tries again."""
+        """Read the outdated runs in the background, and send their current states to their listeners.
+
+        The listeners of a run that no longer exists are ended. If the read fails, the next `distribute` tries again.
+        """
         keys, self._is_reloading = list(self._outdated), True
 
         def load(reader: Reader) -> dict[int, RunState | None]:
             reader.require_durable()
             return {key: reader.load(key) for key in keys}
 
-        def tell(states: dict[int, RunState | None] | None, error: BaseException | None) -> None:
+        def notify(state_by_key: dict[int, RunState | None] | None, error: BaseException | None) -> None:
             self._is_reloading = False
-            for key, state in (states or {}).items():
+            for key, state in (state_by_key or {}).items():
                 if state is None:
                     self._outdated.discard(key)
                     self.listeners.end(key)
                 else:
                     self._rewind(key, Change(state, []))
 
-        self._worker.readers.read_later(load, tell, needs=[("load_run", (key,)) for key in keys])
+        self._worker.readers.read_later(load, notify, needs=[("load_run", (key,)) for key in keys])
 
     def _pick_up_work(self) -> None:
-        """Act on the timers and ready runs that other processes have reported."""
+        """Pass the timers and ready runs that the store has noticed on to the timer loop and the claimer."""
         work = self._store.pending_work
         if work.due_at is not None:
             due_at = work.take_due_at()
@@ -218,7 +263,10 @@ class ChangeRouter(ChangeFilter):
             self._worker.claimer.on_announced(runs, predicted)
 
     def notify_deleted(self) -> None:
-        """End the listeners of deleted runs, which would otherwise wait forever."""
+        """Handle a deletion of runs: find the watched runs that no longer exist, and end their listeners.
+
+        Those listeners would otherwise wait forever.
+        """
         self._on_deleted()
         self.wake_subscribers()
         watched = list(self.listeners)

@@ -1,4 +1,8 @@
-"""Keeps the worker of a script or of `osp run` for the rollbacks of child runs that outlast its own run."""
+"""Keeps a short-lived worker running until the child runs of its run have rolled back.
+
+The worker of a script or of `osp run` stops when its own run ends. A child run may still be inside a saga then, and
+executing its undos. Without this wait, that rollback would stay unfinished until another worker starts.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,10 @@ _log = logging.getLogger("osprotocol")
 
 
 async def wait_for_child_rollbacks(engine: EmbeddedEngine, run_id: str) -> None:
-    """Wait for the descendants of an ended run that are inside a saga. Warn of those that cannot continue here."""
+    """Wait until the descendants of an ended run that are inside a saga have ended too.
+
+    For a descendant that needs a person or another worker, log a warning instead of waiting.
+    """
     children = await engine.readers.read(partial(_descendants_in_sagas, run_id))
     if children:
         _log.warning("run %s has ended; waiting until its child runs have rolled back", run_id)
@@ -27,15 +34,16 @@ async def wait_for_child_rollbacks(engine: EmbeddedEngine, run_id: str) -> None:
 
 
 def _descendants_in_sagas(run_id: str, reader: Reader) -> list[RunState]:
+    """Return the unfinished descendants of an ended run, at any depth, that are inside a saga."""
     run = reader.find(run_id)
-    if run is None:  # it was deleted, so all its children had ended
+    if run is None:  # the run was deleted, so all its children had ended
         return []
     unfinished = [key for key, _, ended_at in reader.rows("family", (run.key,)) if ended_at is None]
     return [child for child in map(reader.load, unfinished) if child and child.saga is not None]
 
 
 async def _wait_for_end(engine: EmbeddedEngine, key: int) -> bool:
-    """Return True when the run has ended, or False as soon as it does not continue by itself."""
+    """Return True once the run has ended or was deleted, or False as soon as it awaits a person or is stuck."""
     changed = asyncio.Event()
     unsubscribe = engine.router.subscribe(changed)
     try:

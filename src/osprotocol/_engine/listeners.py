@@ -1,4 +1,9 @@
-"""Who is told of what happens to a run."""
+"""`Listeners`: the registry of the methods to call with each update of a run.
+
+A listener is a bound method, usually of a run's handle. The registry refers to the method's object weakly, so a handle
+that the program drops is freed and unregistered without an explicit call. `ChangeRouter` owns the registry and sends
+the updates.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +16,14 @@ from osprotocol.engine import Listener, Update
 
 
 class _Watching(weakref.ref[Any]):
-    """A listener. It does not keep the object alive whose method it is."""
+    """One listener's registration: a weak reference to the listener's object, with the function to call on it.
+
+    Attributes:
+        by_run: the registry's table, from which `stop` removes this registration.
+        function: the listener's method, unbound so that it does not keep the object alive.
+        has_ended: whether the last update showed that the run has ended.
+        key: the run's key.
+    """
 
     __slots__ = ("by_run", "function", "has_ended", "key")
     by_run: dict[int, list[_Watching]]
@@ -20,20 +32,20 @@ class _Watching(weakref.ref[Any]):
     key: int
 
     def stop(self) -> None:
-        """Tell it no more."""
-        known = self.by_run.get(self.key, [])
-        if self in known:
-            known.remove(self)
-            if not known:
+        """Unregister the listener, if it is still registered. This is also called when its object is freed."""
+        registrations = self.by_run.get(self.key, [])
+        if self in registrations:
+            registrations.remove(self)
+            if not registrations:
                 del self.by_run[self.key]
 
-    # Two of one object are two.
+    # Weak references to the same object compare equal, but each registration must be removed on its own.
     __eq__ = object.__eq__
     __hash__ = object.__hash__
 
 
 class Listeners:
-    """The methods that are called when something happens to a run, by the run's key."""
+    """The listeners of each run, by the run's key. Iteration and ``in`` apply to the keys that have listeners."""
 
     def __init__(self) -> None:
         self._by_run: dict[int, list[_Watching]] = {}
@@ -49,29 +61,40 @@ class Listeners:
         return key in self._by_run
 
     def has_unfinished(self) -> bool:
-        """Return whether one of the runs has not ended. Safe from any thread."""
-        return not all(one.has_ended for known in reversed([*self._by_run.values()]) for one in known)
+        """Return whether any listener's run is not known to have ended. Any thread may call this."""
+        # Iterate over a copy, because the event loop may change the table meanwhile.
+        return not all(
+            registration.has_ended
+            for registrations in reversed([*self._by_run.values()])
+            for registration in registrations
+        )
 
     def add(self, key: int, listener: Listener) -> Callable[[], None]:
-        """Call a bound method with each update of a run, as long as its object lives; gives what ends it."""
+        """Call `listener` with each update of a run. Return a function that unregisters it.
+
+        The listener must be a bound method. It is unregistered automatically when its object is freed.
+        """
         method: Any = listener
-        watching = _Watching(method.__self__, _Watching.stop)
-        watching.by_run, watching.key, watching.function = self._by_run, key, method.__func__
-        watching.has_ended = False
-        self._by_run.setdefault(key, []).append(watching)
-        return watching.stop
+        registration = _Watching(method.__self__, _Watching.stop)
+        registration.by_run, registration.key, registration.function = self._by_run, key, method.__func__
+        registration.has_ended = False
+        self._by_run.setdefault(key, []).append(registration)
+        return registration.stop
 
     def tell(self, key: int, update: Update | None, *, has_ended: bool = False) -> None:
-        """Something happened to the run; None is the last that is heard of it."""
-        for watching in list(self._by_run.get(key, ())):
-            watching.has_ended = has_ended
+        """Call the listeners of a run with an update, or with None to say that no more updates will come.
+
+        `has_ended` says whether the run has ended, for `has_unfinished`. An error in a listener is logged, not raised.
+        """
+        for registration in list(self._by_run.get(key, ())):
+            registration.has_ended = has_ended
             try:
-                if (watcher := watching()) is not None:
-                    watching.function(watcher, update)
-            except Exception as error:  # noqa: BLE001 - the other listeners are told all the same
+                if (instance := registration()) is not None:
+                    registration.function(instance, update)
+            except Exception as error:  # noqa: BLE001 - the other listeners must still be called
                 self._errors.report("cannot update the handle of a run", error)
 
     def end(self, key: int) -> None:
-        """Nothing more will be heard of the run: it was deleted, or the engine is closed."""
+        """Call the listeners of a run with None and remove them, because the run was deleted or the engine closed."""
         self.tell(key, None)
         self._by_run.pop(key, None)

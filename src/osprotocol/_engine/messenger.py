@@ -1,4 +1,13 @@
-"""`Messenger`: sends messages and calls, and waits for the answers to calls."""
+"""`Messenger`: sends messages and calls to runs, and waits for the answers to calls.
+
+A message is stored for the runs that wait for it, now or later. A call is a message to one run whose sender waits for
+an answer. The answer is stored with the message, and also recorded in the run's journal, so the caller gets it from an
+update of the run or else from a read. A call that times out, or whose run ends, is withdrawn unless the run has already
+received it.
+
+Sending also does some housekeeping: it wakes parked runs that need newer code to read the message, and deletes old
+messages.
+"""
 
 from __future__ import annotations
 
@@ -31,22 +40,31 @@ from osprotocol.errors import CallError, RunNotFoundError
 
 T = TypeVar("T")
 _SENT_PER_CLEANUP = 50
+"""A commit deletes one batch of old messages for each group of up to this many messages that it sends."""
 
 
 class _Sent(NamedTuple, Generic[T]):
-    """What the sending of a message has done in its transaction."""
+    """The outcome of storing one message, which `_after_sending` completes.
 
-    result: T  # for the sender
-    to_wake: list[int]  # the keys of the runs that may need newer code to read the message
+    Attributes:
+        result: what is returned to the sender.
+        to_wake: the keys of the runs that may need newer code to read the message.
+    """
+
+    result: T
+    to_wake: list[int]
 
 
 class _Waiter:
-    """Wakes a caller if its call may be over. Many callers can wait for one run, so most changes must not.
+    """A run's listener that wakes one caller when the caller's call may be over.
+
+    Many callers can wait for one run, and a woken caller may read the database. So most updates must not wake it.
 
     Attributes:
-        number: of the call's message.
-        seen: the last event of the run that is known not to answer it.
-        answer: set if an update had it, which saves a read.
+        wakeup: set when the caller should check its call.
+        number: the number of the call's message; None until it is sent, or if the run had already ended.
+        seen: the number of the run's last event that was checked for an answer.
+        answer: the stored answer, if an update contained it. That saves the caller a read.
     """
 
     def __init__(self) -> None:
@@ -56,21 +74,26 @@ class _Waiter:
         self.answer: str | None = None
 
     def on_update(self, update: Update | None) -> None:
+        """Wake the caller if the update answers or withdraws the call, ends the run, or may have missed the answer."""
         if not isinstance(update, StoredUpdate) or update.status.is_final or update.may_rewind:
             self.wakeup.set()
             return
-        answers = (one.value for one in update.records if one.type == ANSWERED and one.value)
-        own = next((text for text in answers if is_answer_to(text, self.number)), None)
-        if own is not None and decode(own)["outcome"] != "withdrawn":
-            self.answer = str(own)
-        if own is not None or update.event - len(update.records) > self.seen:
+        answers = (record.value for record in update.records if record.type == ANSWERED and record.value)
+        own_answer = next((text for text in answers if is_answer_to(text, self.number)), None)
+        if own_answer is not None and decode(own_answer)["outcome"] != "withdrawn":
+            self.answer = str(own_answer)
+        # If events are missing between the last one seen and this update's first, the answer may be among them.
+        if own_answer is not None or update.event - len(update.records) > self.seen:
             self.wakeup.set()
         self.seen = max(self.seen, update.event)
 
 
 @dataclass
 class Messenger:
-    """Sends for one engine. Each message must have a sender, and each call an id."""
+    """Sends the messages and calls of one engine. Each message must have a sender, and each call an id.
+
+    `check_open` raises if the engine is closed or cannot be used from here.
+    """
 
     store: Store
     readers: ReaderPool
@@ -80,43 +103,59 @@ class Messenger:
     check_open: Callable[[], None]
 
     async def send(self, message: Message, key: int | None) -> int:
-        """Send a message to one run, or to all that wait for it. Returns how many had waited."""
+        """Send a message, and return how many runs were waiting for it.
 
-        def send(transaction: Transaction, sent: Message, by: str, who: Acting | None) -> _Sent[int]:
+        `key` is the key of the one run to send it to. If it is None, the message goes to all runs that wait for it.
+        """
+
+        def send(transaction: Transaction, outgoing: Message, by: str, actor: Acting | None) -> _Sent[int]:
             if key is None:
-                others = transaction.keys("runs_of_key", encode(sent.key), topic_of(sent.name, sent.key))
-                return _Sent(messages.send(transaction, sent, by, who), others)
-            count = messages.send_to(transaction, key, sent, by, who)
-            return _Sent(count, [] if count else [key])
+                addressed_keys = transaction.keys(
+                    "runs_of_key", encode(outgoing.key), topic_of(outgoing.name, outgoing.key)
+                )
+                return _Sent(messages.send(transaction, outgoing, by, actor), addressed_keys)
+            waiting_count = messages.send_to(transaction, key, outgoing, by, actor)
+            return _Sent(waiting_count, [] if waiting_count else [key])
 
         return await self._commit(message, send)
 
     async def _commit(
         self, message: Message, send: Callable[[Transaction, Message, str, Acting | None], _Sent[T]]
     ) -> T:
-        who, by = acting.get(), message.by or ""
+        """Commit a message, and return the result that `send` has put into its `_Sent`.
+
+        `send` stores the message. It is called with the transaction, the message, the sender's name and the actor, and
+        may be called more than once.
+        """
+        actor, by = acting.get(), message.by or ""
         check_person(by)
         self.check_open()
         if is_large(message.value):
             message = message._replace(value=placeholder_for(message.value.encode()))
             self.writer.expect_large()
+        # `Grouped` calls `_after_sending` once for all messages that share the commit.
         outcome = await self.writer.execute(
-            lambda one: Grouped(_after_sending, send(one, message, by, who)), force_sync=True, is_pure=True
+            lambda transaction: Grouped(_after_sending, send(transaction, message, by, actor)),
+            force_sync=True,
+            is_pure=True,
         )
-        result, is_stale = cast(tuple[T, bool], outcome)
-        if is_stale:
-            with ErrorLog().guard("cannot delete old messages"):  # this one is sent
+        result, is_watermark_stale = cast(tuple[T, bool], outcome)
+        if is_watermark_stale:
+            with ErrorLog().guard("cannot delete old messages"):  # the message is sent, so do not raise
                 await message_scope.renew(self.readers, self.writer, self.clock.now())
         return result
 
     async def call(self, key: int, run_id: str, call: Message, timeout_s: float | None) -> bytes:
-        """Send a call, and return JSON of the reply once that is durable.
+        """Send a call to a run, and return the JSON of the reply once that is durable.
+
+        `run_id` is only for errors. If `timeout_s` is None, this waits until the run answers or ends.
 
         Raises:
-            CallError: there is no reply.
+            CallError: the run rejected the call or its value, the run ended, or the time ran out.
         """
         waiter = _Waiter()
-        stop = self.router.listeners.add(key, waiter.on_update)
+        # Listen before sending, so that no answer is missed.
+        stop_listening = self.router.listeners.add(key, waiter.on_update)
         self.router.watch(key, None)
         deadline = None if timeout_s is None else loop_s(asyncio.get_running_loop()) + timeout_s
         try:
@@ -124,18 +163,26 @@ class Messenger:
             while answer is None:
                 answer = await self._try(key, run_id, call, waiter, deadline)
         finally:
-            stop()
-        outcome, large = decode(answer)["outcome"], large_value_in(answer)
-        if large is None:
-            data = str(value_in(answer, "value")).encode()
+            stop_listening()
+        outcome, large_value = decode(answer)["outcome"], large_value_in(answer)
+        if large_value is None:
+            value_json = str(value_in(answer, "value")).encode()
         else:
-            data = await self.readers.read(lambda reader: reader.value(large.digest), ())
+            value_json = await self.readers.read(lambda reader: reader.value(large_value.digest), ())
         if outcome != "replied":
-            raise CallError(run_id, call.name, outcome, decode(data), outcome != "invalid")
-        return data
+            raise CallError(run_id, call.name, outcome, decode(value_json), outcome != "invalid")
+        return value_json
 
     async def _try(self, key: int, run_id: str, call: Message, waiter: _Waiter, deadline: float | None) -> str | None:
-        """Send a call, and return its stored answer; None if a failover or another caller has removed it."""
+        """Send a call once, and wait for its stored answer. `deadline` is a time on the event loop's clock.
+
+        Returns:
+            The answer as JSON, or None if the call has to be sent again: a failover has lost it, or another caller with
+            the same call id has withdrawn it.
+
+        Raises:
+            CallError: the run ended or the deadline passed without an answer.
+        """
 
         def send(
             transaction: Transaction, message: Message, by: str, who: Acting | None
@@ -147,7 +194,8 @@ class Messenger:
             waiter.number, is_new = messages.send_call(transaction, state, message, by, who)
             return _Sent((state, is_new), [key] if state.owner is None else [])
 
-        failovers = self.store.counters.failovers
+        failovers_before = self.store.counters.failovers
+        # A repeated call may have been answered already, so only a new one waits before the first read.
         (state, must_wait), was_read = await self._commit(call, send), False
         number = waiter.number
         if key not in self.store.owned:
@@ -157,40 +205,54 @@ class Messenger:
                 with suppress(TimeoutError):
                     async with asyncio.timeout_at(deadline):
                         await waiter.wakeup.wait()
-                is_same_server = self.store.counters.failovers == failovers  # else numbers may be reused
+                # After a failover, another call may have the same number, so the answer in an update proves nothing.
+                is_same_server = self.store.counters.failovers == failovers_before
                 if waiter.answer is not None and is_same_server:
                     return waiter.answer
-            is_late = deadline is not None and loop_s(asyncio.get_running_loop()) >= deadline
+            is_past_deadline = deadline is not None and loop_s(asyncio.get_running_loop()) >= deadline
+            # Clear before the read, so that an update during the read is not lost.
             waiter.wakeup.clear()
             self.check_open()
-            found = await self.readers.read_small(partial(_read, state, call, number), ())
-            if not isinstance(found, RunState):
-                return found
-            state, must_wait = found, True
-            if state.is_final or is_late:
+            answer_or_state = await self.readers.read_small(partial(_read, state, call, number), ())
+            if not isinstance(answer_or_state, RunState):
+                return answer_or_state
+            state, must_wait = answer_or_state, True
+            if state.is_final or is_past_deadline:
                 withdraw = partial(messages.withdraw_call, key=key, name=call.name, number=number)
                 was_read = not await self.writer.execute(withdraw, force_sync=True, is_pure=True)
                 break
         if state.is_final:
-            retry = await self.readers.read_small(lambda reader: successors.note_on_successor(reader.query, state), ())
-            raise CallError(run_id, call.name, "ended", f"the run has ended as {state.status.value}{retry}", was_read)
+            successor_note = await self.readers.read_small(
+                lambda reader: successors.note_on_successor(reader.query, state), ()
+            )
+            raise CallError(
+                run_id, call.name, "ended", f"the run has ended as {state.status.value}{successor_note}", was_read
+            )
         raise CallError(run_id, call.name, "timeout", f"timed out while the run is {state.status.value}", was_read)
 
 
 def _after_sending(transaction: Transaction, sent: list[_Sent[T]]) -> list[tuple[T, bool]]:
-    """Wake runs for new code, and delete old messages. Returns each result, with whether its sender must `renew`."""
+    """Wake the runs that need newer code and delete old messages, once for all messages in a commit.
+
+    Returns:
+        For each message, its result and whether its sender must call `message_scope.renew`. That recomputes the
+        watermark below which messages may be deleted, and at most the first sender is asked to.
+    """
     new_code.wake(transaction, dict.fromkeys(key for message in sent for key in message.to_wake))
     outcomes = [message_scope.forget_old(transaction) for _ in sent[::_SENT_PER_CLEANUP]]
-    return [(message.result, number == 0 and "stale" in outcomes) for number, message in enumerate(sent)]
+    return [(message.result, index == 0 and "stale" in outcomes) for index, message in enumerate(sent)]
 
 
 def _read(run: RunState, call: Message, number: int, reader: Reader) -> str | RunState | None:
-    """Return the answer to a call, or the run if the call is open; None if the call is gone."""
+    """Return the stored answer to a call, or the run's current state if the call is still unanswered.
+
+    Return None if the run no longer exists, or the call is no longer stored under `number`.
+    """
     reader.require_durable()
     _, answer = messages.find_call(reader, run, call)
     if answer is not None:
         return answer
     state = reader.load(run.key)
     # On the event loop, these reads are not one snapshot, and the run's last commit may lie between them.
-    found, answer = messages.find_call(reader, run, call)
-    return answer or (state if found == number else None)
+    stored_number, answer = messages.find_call(reader, run, call)
+    return answer or (state if stored_number == number else None)

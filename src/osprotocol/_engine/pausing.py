@@ -1,4 +1,9 @@
-"""Pauses or resumes a queue or workflow, and waits until the workers obey."""
+"""Pauses or resumes a whole queue or workflow, and waits until the workers have confirmed a pause.
+
+Workers cache the stored pauses, so a worker may still claim runs just after a pause is committed. Each worker therefore
+stores the version of the pauses that it obeys. `set_paused` polls those versions, and warns about workers that do not
+confirm in time.
+"""
 
 from __future__ import annotations
 
@@ -17,41 +22,54 @@ from osprotocol.engine import acting
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 
 _POLLS_S = (0.005, 0.01, 0.02, 0.05, *[0.1] * 30)
-"""In all, two heartbeats: behind a pooler, that is how a worker notices."""
+"""The delays between reads of the workers' confirmations.
+
+They add up to two heartbeats, because a worker behind a connection pooler notices a pause only with its heartbeat.
+"""
 
 
 async def set_paused(
     worker: Worker, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str
 ) -> PauseInfo:
-    """Store a pause or its end. Workers cache the pauses, so a pause holds only once they have confirmed it."""
+    """Pause or resume a queue or workflow, and return its pause state with any warnings.
+
+    A pause waits about three seconds at most for the live workers to confirm it. A resume admits the runs that the
+    pause held back, and does not wait for workers. `by` names the person who acts.
+    """
     check_name(name, f"{kind} name")
     check_person(by)
-    who = acting.get()
+    actor = acting.get()
     try:
         has_changed = await worker.writer.execute(
-            lambda transaction: store_pause(transaction, kind, name, paused, reason, by, who), force_sync=True
+            lambda transaction: store_pause(transaction, kind, name, paused, reason, by, actor), force_sync=True
         )
     finally:
+        # Reread even after an error or a cancellation, because the change may have been committed all the same.
         worker.claimer.reread_pauses()
     if not paused:
         await refill_queues(worker.writer)
         await worker.writer.drain()
         return PauseInfo(kind=kind, name=name, warnings=() if has_changed else (f"{kind} {name!r} was not paused",))
 
-    def read(reader: Reader) -> tuple[PauseInfo, bool]:
+    def read_confirmations(reader: Reader) -> tuple[PauseInfo, bool]:
         info, version = read_pause(reader, kind, name), stored_pauses(reader).version
         peers = [peer for peer in workers_of(reader, kind, name) if worker.store.liveness.is_alive(peer.key)]
-        late = [
+        # Workers of releases up to 0.2.0 (`FIRST_FORMAT`) never confirm a pause, so do not wait for them.
+        unconfirmed_warnings = [
             f"worker {worker_name(reader, peer)} has not confirmed this pause yet; see 'osp workers'"
             for peer in peers
             if peer.format > FIRST_FORMAT and decode_or(peer.accepts or "{}", dict, {}).get(CONFIRMED) != version
         ]
-        unknown = [] if peers else [f"no running worker has {kind} {name!r}; check the name with 'osp queues'"]
-        return info.model_copy(update={"warnings": (*info.warnings, *late, *unknown)}), not late
+        no_worker_warnings = (
+            [] if peers else [f"no running worker has {kind} {name!r}; check the name with 'osp queues'"]
+        )
+        return info.model_copy(
+            update={"warnings": (*info.warnings, *unconfirmed_warnings, *no_worker_warnings)}
+        ), not unconfirmed_warnings
 
     delays_s = iter(_POLLS_S)
     while True:
-        info, is_confirmed = await worker.readers.read_small(read)
+        info, is_confirmed = await worker.readers.read_small(read_confirmations)
         if is_confirmed or (delay_s := next(delays_s, None)) is None:
             return info
         await asyncio.sleep(delay_s)

@@ -1,4 +1,11 @@
-"""`Prune`: deletes the old runs of a filter in short commits, and reports which runs remain."""
+"""`Prune`: deletes the old runs that match a filter, and reports which runs remain and why.
+
+The runs are deleted in batches, each in its own short commit, so that a large prune does not block workers.
+`retention.prune` decides within a batch what can safely be deleted.
+
+A "started" run is one that a matching run or its children began with `ctx.start`. Unlike a child run, it is not deleted
+with its starter unless the caller asks for that.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +27,10 @@ from osprotocol.engine import Filter, acting
 from osprotocol.protocol._pruning import KeptReason, Remaining
 
 _AT_ONCE = 100
+"""The most runs, not counting their children, that one commit deletes."""
 _NAMED = 20
+"""The most run ids that the report lists for one reason. A prune by label lists all that it has itself found and
+kept."""
 _MESSAGES: dict[KeptReason, str] = {
     "unfinished": "not ended; cancel, then prune again",
     "newer": "ended after the given time",
@@ -32,6 +42,7 @@ _MESSAGES: dict[KeptReason, str] = {
     "webhook": "a webhook has yet to read the events",
     "started": "started by a matching run; use 'osp delete', once ended",
 }
+"""What the report says about the runs that remain for each reason."""
 
 
 class _StartedRun(NamedTuple):
@@ -40,84 +51,130 @@ class _StartedRun(NamedTuple):
 
 
 class Prune:
-    """One prune of the runs that ended before an instant.
+    """One prune of the runs that ended before an instant. Call `run`, and then `remaining` if a report is wanted.
+
+    Args:
+        worker: provides the store, its readers and its writer.
+        before: only runs that ended before this instant are deleted.
+        only: further restricts the runs, for example by workflow or labels.
 
     Attributes:
-        removed: how many runs it has deleted.
+        removed: how many runs have been deleted so far.
+        _reason_by_key: why each run that the prune has come across would remain. It may include runs that were deleted
+            later.
     """
 
     def __init__(self, worker: Worker, before: datetime, only: Filter) -> None:
         self._worker, self._only, self._before = worker, only, before
-        who = acting.get()
-        self._who = who and replace(who, reply_key=None)  # a prune is several independent commits
+        actor = acting.get()
+        # An idempotency key allows one change only, and a prune is several independent commits.
+        self._who = actor and replace(actor, reply_key=None)
         self._reason_by_key: dict[int, KeptReason] = {}
         self.removed = 0
 
     async def run(self, *, spares_kept: bool = False, finds_started: bool = False, started: bool = False) -> None:
-        """Delete the runs. With `started`, also those that they have started, by the same rules."""
-        worker, chosen, after = self._worker, replace(self._only, ended_before=self._before), 0
+        """Delete the matching runs, and then the stored responses and messages that have expired.
+
+        Args:
+            spares_kept: skip the runs that have their own ``keep`` option.
+            finds_started: look for the runs that the matching runs have started, so that `remaining` reports them.
+            started: also delete those started runs, by the same rules. It needs `finds_started`.
+        """
+        worker, run_filter, after = self._worker, replace(self._only, ended_before=self._before), 0
         readers, writer = worker.readers, worker.writer
-        last = await readers.read(partial(last_prunable_key, filter=chosen))
-        find = partial(prunable_keys, filter=chosen, dialect=worker.store.dialect, last=last, limit=_AT_ONCE)
-        while keys := await readers.read(partial(find, after=after, spares_kept=spares_kept)):
+        last_key = await readers.read(partial(last_prunable_key, filter=run_filter))
+        find_batch = partial(
+            prunable_keys, filter=run_filter, dialect=worker.store.dialect, last=last_key, limit=_AT_ONCE
+        )
+        while keys := await readers.read(partial(find_batch, after=after, spares_kept=spares_kept)):
             after = keys[-1]
-            old = await readers.read(partial(self._note_started, keys=keys)) if finds_started else []
-            # Started runs go first: after an interruption, only their starters lead to them.
-            keys = [*dict.fromkeys([*reversed(old), *keys])] if started else keys
-            for at in range(0, len(keys), _AT_ONCE):
-                some = partial(retention.prune, keys=keys[at : at + _AT_ONCE], before=from_datetime(self._before))
-                removed, kept = await writer.execute(partial(some, who=self._who), force_sync=True)
+            old_started_keys = await readers.read(partial(self._note_started, keys=keys)) if finds_started else []
+            # Delete started runs before their starters: after an interruption, they can only be found through those.
+            keys = [*dict.fromkeys([*reversed(old_started_keys), *keys])] if started else keys
+            for offset in range(0, len(keys), _AT_ONCE):
+                prune_batch = partial(
+                    retention.prune, keys=keys[offset : offset + _AT_ONCE], before=from_datetime(self._before)
+                )
+                removed, kept_reason_by_key = await writer.execute(partial(prune_batch, who=self._who), force_sync=True)
                 self.removed += removed
-                self._reason_by_key |= kept
+                self._reason_by_key |= kept_reason_by_key
         await writer.execute(retention.forget_expired, force_sync=True)
         while (outcome := await writer.execute(message_scope.forget_old, force_sync=True)) != "none":
+            # The watermark below which messages may be deleted is outdated, so compute it again.
             if outcome == "stale":
                 await message_scope.renew(readers, writer, worker.clock.now())
 
     def _note_started(self, reader: Reader, keys: Sequence[int]) -> list[int]:
-        """Note all runs that some runs and their children have started, and so on. Return the old ones."""
-        old, before = list[int](), from_datetime(self._before)
+        """Find the runs that the given runs have started, directly or indirectly, and record them for the report.
+
+        Return the keys of those that ended early enough to be pruned, each starter before the runs that it started.
+        """
+        old_keys, before = list[int](), from_datetime(self._before)
         while keys:
             started = [run for run in _started_by(reader, keys) if run.key not in self._reason_by_key]
             keys = [run.key for run in started]
             self._reason_by_key.update((key, "started") for key in keys)
-            old += [run.key for run in started if run.ended_at is not None and run.ended_at < before]
-        return old
+            old_keys += [run.key for run in started if run.ended_at is not None and run.ended_at < before]
+        return old_keys
 
     def remaining(self, reader: Reader) -> tuple[Remaining, ...]:
-        """Return what is left. Only a label asks for all of its runs: others prune what is old."""
+        """Return the runs that remain after `run`, grouped by the reason why they were not deleted.
+
+        Pruning by label is taken to mean all runs with that label, so the report then includes runs that are too new.
+        Any other prune is about old runs only. Unfinished runs and child runs are reported only if the filter has
+        labels or a workflow.
+        """
         only, before = self._only, from_datetime(self._before)
-        wanted: dict[KeptReason, str] = {}
+        condition_by_reason: dict[KeptReason, str] = {}
         if only.labels or only.workflow is not None:
-            wanted["unfinished"] = "r.ended_at IS NULL" + ("" if only.labels else f" AND r.created_at < {before}")
-            wanted["child"] = f"r.ended_at < {before} AND r.parent IS NOT NULL AND NOT {IN_PAST_CHAPTER}"
+            condition_by_reason["unfinished"] = "r.ended_at IS NULL" + (
+                "" if only.labels else f" AND r.created_at < {before}"
+            )
+            condition_by_reason["child"] = f"r.ended_at < {before} AND r.parent IS NOT NULL AND NOT {IN_PAST_CHAPTER}"
         if only.labels:
-            wanted["newer"] = f"r.ended_at >= {before}"
+            condition_by_reason["newer"] = f"r.ended_at >= {before}"
         dialect = self._worker.store.dialect
-        found = {reason: count_and_ids(reader, only, dialect, where, _NAMED) for reason, where in wanted.items()}
-        named = {run_id for _, ids in found.values() for run_id in ids}
-        left = sorted(reader.rows("ids_of_runs", (encode([*self._reason_by_key]),)))
+        count_and_ids_by_reason = {
+            reason: count_and_ids(reader, only, dialect, where, _NAMED) for reason, where in condition_by_reason.items()
+        }
+        listed_ids = {run_id for _, ids in count_and_ids_by_reason.values() for run_id in ids}
+        # Add the runs that `run` came across, if they still exist and are not listed under another reason.
+        surviving_runs = sorted(reader.rows("ids_of_runs", (encode([*self._reason_by_key]),)))
         for reason in set(self._reason_by_key.values()):
-            ids = [run_id for key, run_id in left if self._reason_by_key[key] == reason and run_id not in named]
-            found[reason] = len(ids), ids if only.labels else ids[:_NAMED]
+            ids = [
+                run_id
+                for key, run_id in surviving_runs
+                if self._reason_by_key[key] == reason and run_id not in listed_ids
+            ]
+            count_and_ids_by_reason[reason] = len(ids), ids if only.labels else ids[:_NAMED]
         return tuple(
-            Remaining(reason=reason, runs=runs, run_ids=tuple(ids), message=_MESSAGES[reason])
-            for reason, (runs, ids) in sorted(found.items())
-            if runs
+            Remaining(reason=reason, runs=count, run_ids=tuple(ids), message=_MESSAGES[reason])
+            for reason, (count, ids) in sorted(count_and_ids_by_reason.items())
+            if count
         )
 
 
 def _started_by(reader: Reader, keys: Sequence[int]) -> list[_StartedRun]:
-    """Return the key and end of each run that some runs or their children have started, with its retries and forks."""
+    """Return the runs that the given runs or their descendants have started, with the retries and forks of those.
+
+    A run shares its seed with its retries and forks, so the search goes by seeds. Child runs are left out.
+    """
     family = _rows_for_each(reader, "family", keys)
     seeds = _rows_for_each(reader, "seeds_started_in", [run_id for _, run_id, _ in family])
-    # Releases up to 0.3.0 leave only the record of a `ctx.start`.
-    records = [decode_or(one, dict, {}) for (one,) in _rows_for_each(reader, "starts_by", [key for key, *_ in family])]
-    seeds += _rows_for_each(reader, "seed_of_run", [one.get("runId", "") for one in records if "existed" not in one])
+    # Releases up to 0.3.0 do not store a run's starter, so also read the journal records of `ctx.start`. A record with
+    # "existed" belongs to a start that joined an existing run.
+    records = [
+        decode_or(record_json, dict, {})
+        for (record_json,) in _rows_for_each(reader, "starts_by", [key for key, *_ in family])
+    ]
+    seeds += _rows_for_each(
+        reader, "seed_of_run", [record.get("runId", "") for record in records if "existed" not in record]
+    )
     runs = _rows_for_each(reader, "runs_from_or_of_seed", sorted({seed for (seed,) in seeds}))
     return [_StartedRun(key, ended_at) for key, _, ended_at, parent in runs if parent is None]
 
 
 def _rows_for_each(reader: Reader, query: str, arguments: Sequence[object]) -> list[tuple[Any, ...]]:
-    reader.prefetch(query, ((one,) for one in arguments))
-    return [row for one in arguments for row in reader.rows_for_display(query, (one,))]
+    """Execute a named query once for each argument, with the round trips batched, and return all rows."""
+    reader.prefetch(query, ((argument,) for argument in arguments))
+    return [row for argument in arguments for row in reader.rows_for_display(query, (argument,))]

@@ -1,4 +1,8 @@
-"""`Readiness`: whether the database accepts changes, for the probes of servers and workers."""
+"""`Readiness`: checks whether the database accepts changes, for the readiness probes of servers and workers.
+
+Each check is a synced write, and probes can be frequent. So the result is cached briefly, and a check that takes too
+long counts as a problem.
+"""
 
 from __future__ import annotations
 
@@ -10,16 +14,12 @@ from osprotocol._foundation.clock import monotonic_s
 from osprotocol.errors import OSProtocolError
 
 TIMEOUT_S = 2.0
-"""Probes give up soon, so a later answer helps nobody."""
+"""The longest that a check may take. Probes give up soon, so a later answer would be of no use."""
 _CACHED_S = 1.0
 
 
 class Readiness:
-    """Checks the database at most once a second, and logs each change of the result.
-
-    Args:
-        log: gets those lines.
-    """
+    """Checks the database at most once a second, and logs a warning to `log` whenever the result changes."""
 
     def __init__(self, log: logging.Logger) -> None:
         self._log = log
@@ -27,19 +27,24 @@ class Readiness:
         self._checked_at: float | None = None
 
     async def problems(self, check: Callable[[], Awaitable[list[str]]]) -> list[str]:
-        """Return why nothing can be accepted at the moment. `check` is `Engine.problems`."""
+        """Return the reasons why the database cannot accept changes, or an empty list if it is ready.
+
+        `check` is `Engine.problems`. Within a second of the start of the last check, this returns the last known
+        result.
+        """
         now = monotonic_s()
         if self._checked_at is not None and now - self._checked_at < _CACHED_S:
             return self._problems
+        # Set this before the check, so that concurrent probes do not each start one.
         self._checked_at = now
         try:
             async with asyncio.timeout(TIMEOUT_S):
-                found = await check()
+                problems = await check()
         except TimeoutError:
-            found = [f"the database did not store a change within {TIMEOUT_S:g} s"]
+            problems = [f"the database did not store a change within {TIMEOUT_S:g} s"]
         except OSProtocolError as error:
-            found = [str(error)]
-        if found != self._problems:
-            self._log.warning("%s", "; ".join(f"not ready: {one}" for one in found) or "ready again")
-        self._problems = found
-        return found
+            problems = [str(error)]
+        if problems != self._problems:
+            self._log.warning("%s", "; ".join(f"not ready: {problem}" for problem in problems) or "ready again")
+        self._problems = problems
+        return problems

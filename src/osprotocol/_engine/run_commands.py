@@ -35,7 +35,7 @@ async def commit_command(
 
     Args:
         writer: commits the change.
-        readers: look up the run's successor for an error message.
+        readers: used to look up the run's successor (its retry or fork) for an error message.
         key: the run's key in the store.
         run_id: the id that the caller gave, which may be shortened. It guards against an outdated `key`.
         command: what to do.

@@ -1,4 +1,11 @@
-"""Signal handlers: an orderly stop on a SIGTERM that the program does not handle, and none in forked children."""
+"""Signal handling: an orderly shutdown on SIGTERM, early notice of Ctrl-C, and clean handlers after a fork.
+
+By default, SIGTERM ends a process at once, in the middle of its steps. If the program has no handler of its own,
+`stop_on_sigterm` installs one that closes the engines first and then lets the signal end the process.
+
+A forked child inherits Python's signal handlers, which would act on its parent's engines. So importing this module
+registers fork hooks that reset the handlers in the child.
+"""
 
 from __future__ import annotations
 
@@ -21,27 +28,38 @@ if TYPE_CHECKING:
     from osprotocol._engine.engine import EmbeddedEngine
 
 _DEFAULTS: dict[signal.Signals, Any] = dict.fromkeys(STOP_SIGNALS, signal.SIG_DFL)
+"""The handler that each stop signal has in a new Python process."""
 _DEFAULTS[signal.SIGINT] = signal.default_int_handler
 _TERMINATED = 128 + signal.SIGTERM
+"""The exit code that shells report for a process that SIGTERM has ended."""
 
 _ours: dict[signal.Signals, Callable[..., None]] = {}
+"""The handlers that `set_handler` has installed, to tell them from those of the program."""
 _engines: list[EmbeddedEngine] = []
+"""The engines to close on SIGTERM."""
 _terminating = threading.Event()
+"""Set once a SIGTERM has begun the shutdown."""
 _forking = threading.local()
+"""What `_before_fork` passes to the hooks after the fork: `is_for_step`, and the signal `mask` to restore."""
 _step_has_forked = False
 
 
 def set_handler(number: signal.Signals, handler: Callable[[int, FrameType | None], None]) -> Any:
-    """Handle a signal, even while code blocks the event loop, but not in forked children. Returns the old handler."""
+    """Install a signal handler that forked children do not keep, and return the previous handler.
+
+    Unlike a handler that is added to the event loop, it runs even while code blocks the loop.
+    """
     _ours[number] = handler
     return signal.signal(number, handler)
 
 
 @contextmanager
 def noting_ctrl_c() -> Iterator[None]:
-    """Note a Ctrl-C before the handler of `asyncio.run` stops the program. Enter it in the main thread.
+    """Within the block, record a Ctrl-C before the handler of `asyncio.run` stops the program.
 
-    The terminal also sends it to the subprocesses of steps, which would fail before their worker begins to stop.
+    The terminal also sends the signal to the subprocesses of steps. Those steps would fail before their worker begins
+    to stop, and the record lets the worker attribute such failures to the interruption. Enter the block in the main
+    thread.
     """
     stop_program: Any = signal.getsignal(signal.SIGINT)
 
@@ -61,7 +79,7 @@ def noting_ctrl_c() -> Iterator[None]:
 
 
 def stop_on_sigterm(engine: EmbeddedEngine) -> None:
-    """Close an engine before SIGTERM ends the process, unless the program handles the signal itself."""
+    """Arrange for an engine to be closed before SIGTERM ends the process, unless the program handles the signal."""
     # Only the main thread can set a handler. Elsewhere, the program's own shutdown closes the client.
     if threading.current_thread() is threading.main_thread():
         _engines.append(engine)
@@ -71,34 +89,41 @@ def stop_on_sigterm(engine: EmbeddedEngine) -> None:
 
 
 def _is_sure_of_no_sigterm() -> bool:
-    """A host with its own handler, such as a web server, may stop its worker long after the signal."""
+    """Return whether this process has certainly not received a SIGTERM.
+
+    That is only known if the handler is ours. A host with its own handler, such as a web server, may stop its worker
+    long after the signal.
+    """
     is_handled_by_us = signal.getsignal(signal.SIGTERM) == _ours.get(signal.SIGTERM, _on_sigterm)
     return is_handled_by_us and not is_interrupted()
 
 
 def forget(engine: object) -> None:
-    """An engine is closed. With the last one, our handler goes."""
-    _engines[:] = [one for one in _engines if one is not engine]
+    """Unregister a closed engine. If it was the last one, restore the default handling of SIGTERM."""
+    _engines[:] = [other for other in _engines if other is not engine]
     is_unused = signal.getsignal(signal.SIGTERM) is _on_sigterm and not _engines and not _terminating.is_set()
     if is_unused and threading.current_thread() is threading.main_thread():
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
 
 
 def _on_sigterm(number: int, frame: FrameType | None) -> None:
+    """Begin to close the engines, and set a deadline for the process to exit. Repeated signals are ignored."""
     if _terminating.is_set():
         return
     _terminating.set()
-    engines = [one for one in _engines if one.worker.loop.is_running()]
+    engines = [engine for engine in _engines if engine.worker.loop.is_running()]
     if not engines:
         _terminate()
-    note_interruption()  # now: a step may fail from the same signal before the loop begins the stop
+    note_interruption()
     process_exit.is_ours = True
-    process_exit.set_deadline(max(one.shutdown.grace_s for one in engines) + CLEANUP_S, _TERMINATED)
+    process_exit.set_deadline(max(engine.shutdown.grace_s for engine in engines) + CLEANUP_S, _TERMINATED)
     asyncio.run_coroutine_threadsafe(_stop(engines), engines[0].worker.loop)
 
 
 async def _stop(engines: list[EmbeddedEngine]) -> None:
+    """Close the engines, and then end the process even if that has failed."""
     try:
+        # Begin every shutdown before waiting for any, so that the grace periods run concurrently.
         for engine in engines:
             engine.shutdown.begin()
         for engine in engines:
@@ -108,6 +133,7 @@ async def _stop(engines: list[EmbeddedEngine]) -> None:
 
 
 def _terminate() -> NoReturn:
+    """Release the remaining runs to other workers, and end the process as an unhandled SIGTERM would."""
     try:
         process_exit.release_runs()
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
@@ -117,28 +143,37 @@ def _terminate() -> NoReturn:
 
 
 def _before_fork() -> None:
+    """Record whether the fork is for a step, and block the stop signals until the fork is over."""
     global _step_has_forked
     is_in_step = isinstance(running.get(), CurrentStep)
     if is_in_step:
         _step_has_forked = True
-    # A step's pool replaces its processes from a thread of its own, which lacks the step's context.
+    # A process pool that a step has created replaces its processes from a thread of its own, which lacks the step's
+    # context. So once any step has forked, every fork outside the main thread is taken to be for a step.
     may_be_pool = _step_has_forked and threading.current_thread() is not threading.main_thread()
     _forking.is_for_step = is_in_step or may_be_pool
-    # A pool may end its process right away. Until the child has its own handlers, a signal would be lost.
+    # A pool may terminate the child right away. A signal that came before the child has reset its handlers would be
+    # lost, whereas a blocked signal is delivered afterward.
     _forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _DEFAULTS)
 
 
 def _after_fork() -> None:
+    """Unblock the signals that `_before_fork` has blocked."""
     signal.pthread_sigmask(signal.SIG_SETMASK, _forking.mask)
 
 
 def _after_fork_in_child() -> None:
-    """Our handlers must not stop the parent or keep the child alive; in a step, neither must those of the program."""
+    """Reset the signal handlers and this module's state in a forked child.
+
+    Our inherited handlers could stop the parent, or keep the child alive after a signal. In the child of a step, the
+    same goes for the program's own handlers, so those are reset too.
+    """
     for number, default in _DEFAULTS.items():
         handler = signal.getsignal(number)
         if callable(handler) and (_forking.is_for_step or handler == _ours.get(number)):
             signal.signal(number, default)
     if _forking.is_for_step:
+        # The child shares this descriptor, so its signals would otherwise reach the parent's event loop.
         signal.set_wakeup_fd(-1)
     _engines.clear()
     _terminating.clear()
