@@ -437,7 +437,10 @@ class Claimer:
         return self.selected is None or is_selected(run, self.selected, transaction.state_if_any)
 
     def _book_room(self, transaction: Transaction, run: RunState, workflow: Workflow[..., Any]) -> bool:
-        """Return whether a run has a slot, and book its thread or process. A cancel does not wait for those."""
+        """Return whether there is a slot and room for a run, and book the room.
+
+        A run that is being cancelled needs only a slot.
+        """
         if self._free_slots_in(transaction) <= 0:
             return False
         if run.cancel == "none" and self.capacity.may_lack_room(workflow):
@@ -696,7 +699,7 @@ class Claimer:
         return new_code.is_woken_for_other(transaction, run, source_version)
 
     def _has_matching_worker(self, transaction: Transaction, run: RunState) -> bool:
-        """Return whether another worker has the version that a run started with, and has not given up on the run."""
+        """Return whether another worker has a run's own version, unless that failed to match the journal."""
         if self._worker_rows_read_in is not transaction:
             self._worker_rows = transaction.rows("living_workers")
             self._worker_rows_read_in = transaction

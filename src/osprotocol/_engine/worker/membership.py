@@ -186,7 +186,7 @@ class Membership:
             self._handle = asyncio.get_running_loop().call_later(wait_s, self._check)
 
     def on_notification(self) -> None:
-        """Check the other workers now if the latest notification was about workers."""
+        """After another process's commit, look for changed pauses, and check the workers if they changed."""
         if self._store.is_local and self._store.worker_status_check.is_due:
             self._notice_pauses()
         if self._store.liveness.revision != self._revision and self._worker.accepts and not self._stopped:
@@ -292,6 +292,10 @@ class Membership:
         self._writer.put(FunctionOperation(lambda transaction: transaction.execute(query, key, *values)))
 
     async def _reap_dead(self) -> None:
+        """Reap dead workers, and update the limits and schedules that depend on the live workers.
+
+        The workers' rows are read only if `Liveness.revision` says that they may have changed.
+        """
         revision = self._store.liveness.revision
         if revision is None or revision != self._revision:
             self._notice_pauses()

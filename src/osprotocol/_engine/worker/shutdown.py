@@ -75,7 +75,7 @@ class Shutdown:
         worker.processes.drain()
 
     async def finish(self) -> None:
-        """Wait for the running steps until the deadline, then abandon them."""
+        """Wait for the running steps until the deadline, give up the rest, and close the worker's pools."""
         worker = self._worker
         self.begin()
         with contextlib.suppress(OSProtocolError):
@@ -114,6 +114,7 @@ class Shutdown:
             self._worker.store.close()
 
     def _release(self) -> None:
+        """At the process's exit, let other workers take the kept runs, unless they notice the exit anyway."""
         store, key = self._worker.store, self._worker.key
         if key is not None and not store.liveness.ends_with_process:
             store.liveness.unregister(key, at_exit=True)
