@@ -1,4 +1,8 @@
-"""The backend for a store on a PostgreSQL server."""
+"""Connects the embedded engine to a store in PostgreSQL.
+
+The engine opens its store through a `Backend`, whose methods were designed for a database file. This backend ignores
+the file arguments and uses the address of a server instead. `connect.py` creates it for a ``postgresql://`` URL.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +16,11 @@ from osprotocol._postgres.store import Save, Store
 
 
 class PostgresBackend(Backend):
-    """Opens the database at an address. Notifications of its commits replace the watching of a file.
+    """The engine's backend for one PostgreSQL database.
 
     Args:
-        address: of the database.
-        save: copies the whole database into a file.
+        address: the parsed URL of the database.
+        save: copies the whole database into a file, for backups.
     """
 
     def __init__(self, address: Address, save: Save) -> None:
@@ -25,8 +29,13 @@ class PostgresBackend(Backend):
         self._store: Store | None = None
 
     def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> Store:
+        """Connect to the database, and create or upgrade its schema. `path` and `vfs` apply only to SQLite."""
         self._store = Store(self._address, clock, durability, self._save)
         return self._store
 
     def watch_file(self, path: Path) -> ChangeQueue | None:
+        """Return the store's queue of changes, which signals the commits of other processes.
+
+        There is no file to watch, so `path` is ignored. Returns None until `open_store` has been called.
+        """
         return None if self._store is None else self._store.change_queue

@@ -1,4 +1,8 @@
-"""`ServerClock`: the database's time, so that all machines agree about what is due."""
+"""A clock that follows the time of the PostgreSQL server, so that all machines agree on what is due.
+
+Querying the server for every reading would be too slow. Instead, each heartbeat reads the server's time and corrects an
+offset from the local clock. All times are in microseconds.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,7 @@ from osprotocol._foundation.clock import SystemClock
 
 
 class ServerClock(SystemClock):
-    """The wall clock of this machine, corrected by what the server says now and then."""
+    """The wall clock of this machine, plus an offset that `correct` keeps in step with the server."""
 
     def __init__(self) -> None:
         self._ahead = 0
@@ -15,9 +19,19 @@ class ServerClock(SystemClock):
         return super().now() + self._ahead
 
     def own(self) -> int:
-        """What this machine's clock says."""
+        """Return the time of this machine's clock, without the offset."""
         return super().now()
 
-    def correct(self, before: int, server: int, after: int) -> None:
-        """The server's time was read between two instants of `own`: go no further from it than the question took."""
-        self._ahead = min(max(self._ahead, server - after), server - before)
+    def correct(self, sent_at: int, server_time: int, received_at: int) -> None:
+        """Adjust the offset as little as possible, so that it agrees with a reading of the server's clock.
+
+        The server read its clock at an unknown moment of the round trip, so the true offset lies between ``server_time
+        - received_at`` and ``server_time - sent_at``. An offset in that range is left alone, which keeps network jitter
+        from moving the clock.
+
+        Args:
+            sent_at: the value of `own` before the query was sent.
+            server_time: the time that the server returned.
+            received_at: the value of `own` after the response arrived.
+        """
+        self._ahead = min(max(self._ahead, server_time - received_at), server_time - sent_at)

@@ -1,4 +1,9 @@
-"""Examining a database on a server from outside: what stops a start, and what only harms."""
+"""The checks that ``osp doctor`` runs on a PostgreSQL database.
+
+They find problems that keep a client from starting, such as an unreachable server, and problems that only do harm
+later, such as unsafe durability settings. They use a plain connection instead of a store, because opening a store would
+migrate the schema. Nothing in the database is changed.
+"""
 
 from __future__ import annotations
 
@@ -16,11 +21,13 @@ from osprotocol._store.queries import scalar
 from osprotocol.errors import EngineError, SchemaTooNewError
 
 _LONG_S = 60
-"""A transaction that is open for longer is named."""
+"""A transaction that has been open for longer than this is reported."""
 _MANY_TRANSACTIONS = 10_000
-"""Where its age is hidden, it is named once so many others have begun."""
+"""If our role may not see when a transaction began, it is reported once this many others have begun since."""
 _FEW = 10
+"""The check of connections warns if fewer than this many are free."""
 _LOCK_TIMEOUT_S = 0.5
+"""How long a check waits for a lock, and how long a lock must last to be reported."""
 _SESSION = "SELECT application_name, usename::text, host(client_addr), client_port FROM pg_stat_activity WHERE pid = $1"
 _EXCLUSIVE_LOCKS = """
 SELECT relname::text, pid FROM pg_locks
@@ -28,11 +35,17 @@ LEFT JOIN pg_index ON indexrelid = relation JOIN pg_class ON pg_class.oid = coal
 WHERE mode = 'AccessExclusiveLock' AND relnamespace = to_regnamespace($1)
 AND database = (SELECT oid FROM pg_database WHERE datname = current_database()) ORDER BY granted DESC, relname
 """
-"""Only these block reads, and already while they are awaited."""
+"""Lists the table and backend pid of each ``ACCESS EXCLUSIVE`` lock on the schema's tables or their indexes.
+
+Only this lock mode blocks reads, and it already does so while the lock is being waited for.
+"""
 
 
 def examine(url: str) -> Iterator[Finding]:
-    """Check server, schema, settings and what else happens on the server. Changes nothing."""
+    """Yield a finding for the server, and then one for each check that has something to report.
+
+    A failure to connect is yielded as a finding too, and not raised.
+    """
     address = read_address(url)
     checks: dict[str, Callable[[Connection], Finding | None]] = {
         "schema": lambda connection: _schema(connection, address),
@@ -53,7 +66,11 @@ def examine(url: str) -> Iterator[Finding]:
 
 
 def lasting_lock(url: str, tables: Collection[str] | None) -> str | None:
-    """Describe a lock that blocks the reads of one of these tables, or with None of any, unless it ends soon."""
+    """Describe a lock that blocks reads of one of `tables`, or of any table if `tables` is None.
+
+    Returns None if there is no such lock, or none is left after `_LOCK_TIMEOUT_S`. The command calls this before checks
+    that use a client, which would wait for the lock without a timeout.
+    """
     address = read_address(url)
     with _connected(address) as connection:
         if _find_lock(connection, address, tables) is None:
@@ -64,6 +81,7 @@ def lasting_lock(url: str, tables: Collection[str] | None) -> str | None:
 
 @contextlib.contextmanager
 def _connected(address: Address) -> Iterator[Connection]:
+    """Open a connection for the block, and convert psycopg's errors in the block to osprotocol's."""
     with contextlib.closing(Connection(address, Queries(address.schema))) as connection, translated(address.shown):
         yield connection
 
@@ -71,15 +89,21 @@ def _connected(address: Address) -> Iterator[Connection]:
 def _attempt(
     connection: Connection, address: Address, name: str, check: Callable[[Connection], Finding | None]
 ) -> Finding | None:
+    """Run one check in a transaction with a short lock timeout, and turn its errors into a finding.
+
+    Returns None if the check has nothing to report.
+    """
     # Outside a transaction, the connection would repeat a cancelled statement without a timeout.
     connection.begin({"lock_timeout": f"{_LOCK_TIMEOUT_S}s", "statement_timeout": "0"})
     try:
         with translated(address.shown):
             return check(connection)
     except SchemaTooNewError as error:
+        # Several checks read the schema version, so only one of them reports this error.
         return Finding("server", "bad", str(error)) if name == "schema" else None
     except EngineError as error:
         connection.end("ROLLBACK")
+        # After a lock timeout, the holder of the lock is more useful to report than the error.
         lock = _find_lock(connection, address, None) if isinstance(error.__cause__, CANCELLED) else None
         return not_checked(name, lock or error)
     finally:
@@ -87,34 +111,37 @@ def _attempt(
 
 
 def _find_lock(connection: Connection, address: Address, tables: Collection[str] | None) -> str | None:
-    for table, process in connection.execute(_EXCLUSIVE_LOCKS, (f'"{address.schema}"',)).rows:
+    """Describe a current lock that blocks reads of one of `tables` (None means any); None if there is none."""
+    for table, pid in connection.execute(_EXCLUSIVE_LOCKS, (f'"{address.schema}"',)).rows:
         if tables is None or table in tables:
-            holder = "a prepared transaction" if process is None else _describe_session(connection, process)
+            holder = "a prepared transaction" if pid is None else _describe_session(connection, pid)
             return f"{holder} holds or awaits a lock on table {table}"
     return None
 
 
-def _describe_session(connection: Connection, process: int) -> str:
-    """Say whose a server process is, so that nobody ends a backup by mistake."""
-    found = connection.execute(_SESSION, (process,)).rows
-    if not found:
-        return f"process {process}"
-    [(application, user, host, port)] = found
+def _describe_session(connection: Connection, pid: int) -> str:
+    """Describe the user, application and client of a backend, so that nobody terminates a backup by mistake."""
+    sessions = connection.execute(_SESSION, (pid,)).rows
+    if not sessions:
+        return f"process {pid}"
+    [(application, user, host, port)] = sessions
     program = f"application {application!r}" if application else "no application_name"
     if port is None:
         client = "client hidden from roles without pg_read_all_stats"
     else:
         client = "on a local socket" if host is None else f"client {host} port {port}"
-    return f"process {process} of {user or 'PostgreSQL'} ({program}, {client})"
+    return f"process {pid} of {user or 'PostgreSQL'} ({program}, {client})"
 
 
 def _indexes(connection: Connection, address: Address) -> Finding | None:
+    """Report indexes that are missing or unfinished; None if there are none, or the schema does not exist."""
     if version_of(connection, address) and (names := ", ".join(unfinished_indexes(connection, address))):
         return Finding("indexes", "bad", f"missing or unfinished, which slows queries: {names}; {ADVICE}")
     return None
 
 
 def _values(connection: Connection, address: Address) -> Finding | None:
+    """Verify the digests of all large values; None if the schema has yet to be created or upgraded."""
     if version_of(connection, address) < SCHEMA_VERSION:
         return None
     return examine_values(lambda query, *arguments: connection.rows(query, arguments))
@@ -125,6 +152,7 @@ def _setting(connection: Connection, name: str) -> str:
 
 
 def _schema(connection: Connection, address: Address) -> Finding:
+    """Report whether the schema is missing, outdated or current."""
     version = version_of(connection, address)
     if version == 0:
         return Finding("schema", "note", f"schema {address.schema} does not exist yet; the next start creates it")
@@ -134,32 +162,36 @@ def _schema(connection: Connection, address: Address) -> Finding:
 
 
 def _durability(connection: Connection) -> Finding:
-    off = [name for name in ("synchronous_commit", "fsync", "full_page_writes") if _setting(connection, name) == "off"]
-    if not off and _setting(connection, "synchronous_commit") == "local":
+    """Report server settings under which a power cut or a failover could lose commits."""
+    disabled = [
+        name for name in ("synchronous_commit", "fsync", "full_page_writes") if _setting(connection, name) == "off"
+    ]
+    if not disabled and _setting(connection, "synchronous_commit") == "local":
         problem = "synchronous_commit is local, so commits wait for no standby and a failover loses the last results"
         text = f"{problem}; set it to on for the server, this database and this role"
         return Finding("durability", "bad" if _setting(connection, "synchronous_standby_names") else "note", text)
-    if not off:
+    if not disabled:
         return Finding("durability", "good", "committed results survive a power cut")
-    advice = f"run ALTER SYSTEM SET {off[0]} = on, and remove the setting from this database and role"
-    return Finding("durability", "bad", f"{off[0]} is off, so a power cut loses the last results; {advice}")
+    advice = f"run ALTER SYSTEM SET {disabled[0]} = on, and remove the setting from this database and role"
+    return Finding("durability", "bad", f"{disabled[0]} is off, so a power cut loses the last results; {advice}")
 
 
 def _connections(connection: Connection) -> Finding:
-    most, used = int(_setting(connection, "max_connections")), scalar(connection.rows("count_connections"))
-    if most - used < _FEW:
+    """Report how close the server is to ``max_connections``."""
+    max_connections, used = int(_setting(connection, "max_connections")), scalar(connection.rows("count_connections"))
+    if max_connections - used < _FEW:
         advice = "raise max_connections, or use a connection pooler"
-        return Finding("connections", "note", f"{used} of {most} are in use; {advice}")
-    return Finding("connections", "good", f"{used} of {most} are in use")
+        return Finding("connections", "note", f"{used} of {max_connections} are in use; {advice}")
+    return Finding("connections", "good", f"{used} of {max_connections} are in use")
 
 
 def _transactions(connection: Connection) -> Finding:
-    """Name the oldest transaction or snapshot that keeps vacuum from removing dead rows."""
-    open_long = connection.rows("old_transactions", (_LONG_S, _MANY_TRANSACTIONS))
-    if not open_long:
+    """Report the oldest transaction or snapshot that keeps vacuum from removing dead rows."""
+    old_transactions = connection.rows("old_transactions", (_LONG_S, _MANY_TRANSACTIONS))
+    if not old_transactions:
         return Finding("transactions", "good", f"no transaction has been open for more than {_LONG_S} s")
-    process, _, seconds, behind = open_long[0]
-    age = f"{behind} transactions" if seconds is None else f"{seconds} s"
-    problem = f"{_describe_session(connection, process)} has had a transaction open for {age}"
-    advice = f"unless you need it, as for a backup, end it: SELECT pg_terminate_backend({process})"
+    pid, _, seconds, xid_age = old_transactions[0]
+    age = f"{xid_age} transactions" if seconds is None else f"{seconds} s"
+    problem = f"{_describe_session(connection, pid)} has had a transaction open for {age}"
+    advice = f"unless you need it, as for a backup, end it: SELECT pg_terminate_backend({pid})"
     return Finding("transactions", "bad", f"{problem}; its old snapshot slows every run; {advice}")

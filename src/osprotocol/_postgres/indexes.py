@@ -1,4 +1,10 @@
-"""Builds the indexes that an upgrade leaves out. The catalog says what is left to do, so any process can resume."""
+"""Builds the indexes that a schema upgrade leaves out, without blocking running workers.
+
+A plain ``CREATE INDEX`` on a large table would block writes until it finishes. So `migrations.py` skips those
+statements in an upgrade, and this module runs them afterward with ``CONCURRENTLY``. It then drops the old indexes that
+the new ones replace. The remaining work is read from the system catalog, so any process can resume it after a crash. A
+store does this in the background, and ``osp migrate`` in the foreground.
+"""
 
 from __future__ import annotations
 
@@ -15,35 +21,54 @@ from osprotocol._postgres.queries import Queries
 from osprotocol.errors import EngineError, StoreError
 
 ADVICE = "run 'osp migrate' as the owner of the tables, without a pooler"
+"""What messages about unfinished indexes advise the operator to do."""
 _INDEXES = """
 SELECT relname::text, indisvalid FROM pg_index JOIN pg_class c ON c.oid = indexrelid
 WHERE relnamespace = to_regnamespace($1) AND (SELECT max(version) FROM migrations) = $2
 """
+"""Lists each index of the schema and whether it is valid. Returns no rows unless the schema has the version $2."""
 _IS_OUR_TURN = """
 SELECT pg_try_advisory_xact_lock(hashtext('osprotocol indexes ' || $1)) AND NOT EXISTS (
   SELECT FROM pg_stat_progress_create_index JOIN pg_locks USING (pid) JOIN pg_class c ON c.oid = relation
   WHERE datname = current_database() AND relnamespace = to_regnamespace($1))
 """
-"""To wait for the lock would deadlock with a build. And the server continues the build of a process that has ended."""
+"""Tries to take the advisory lock for builds, and returns whether this process may build now.
+
+It does not wait for the lock, because that would deadlock with a concurrent build, which waits for older transactions.
+It also checks that no build is in progress, because the server continues the build of a client that has exited.
+"""
+# How long to wait for another process's build before checking again, and how long to wait after a failure.
 _POLL_S, _RETRY_S = 1.0, 300.0
 _POOL_TIMEOUT_S = 5.0
+"""How long to wait for a pooler to provide a second server connection."""
 _log = logging.getLogger("osprotocol")
 
 
 def unfinished_indexes(connection: Connection, address: Address) -> dict[str, list[str]]:
-    """The statements for each missing, invalid or replaced index. A schema of another version has none."""
+    """Return, by index name, the statements that build each missing or invalid index and drop each replaced one.
+
+    The result is empty if the schema's version is not the one that this code expects.
+    """
     schema = f'"{address.schema}"'
-    is_valid = dict(connection.rows(_INDEXES, (schema, migrations.SCHEMA_VERSION)))
-    drop = f"DROP INDEX CONCURRENTLY IF EXISTS {schema}."
+    validity_by_index = dict(connection.rows(_INDEXES, (schema, migrations.SCHEMA_VERSION)))
+    drop_prefix = f"DROP INDEX CONCURRENTLY IF EXISTS {schema}."
+    # A failed concurrent build leaves an invalid index behind, so each build begins with a drop. The replaced indexes
+    # come last, because queries rely on them until the new ones exist.
     return {
-        name: [drop + name, f"CREATE INDEX CONCURRENTLY {name} {definition.replace('{schema}', schema)}"]
+        name: [drop_prefix + name, f"CREATE INDEX CONCURRENTLY {name} {definition.replace('{schema}', schema)}"]
         for name, definition in migrations.CREATE_INDEX.findall("\n".join(migrations.MIGRATIONS.values()))
-        if is_valid and not is_valid.get(name)
-    } | {name: [drop + name] for name in is_valid if migrations.REPLACED in name}
+        if validity_by_index and not validity_by_index.get(name)
+    } | {name: [drop_prefix + name] for name in validity_by_index if migrations.REPLACED in name}
 
 
 class IndexBuilder:
-    """Finishes the indexes of a schema, one process at a time; in the background if a store's `queries` lack them."""
+    """Finishes the indexes of a schema. Of all processes that try, only one builds at a time.
+
+    Args:
+        address: the parsed URL of the database.
+        queries: the queries of a store. If their `lacks_indexes` is set, a background thread builds the indexes and
+            then clears the flag. Without this argument, nothing happens until `finish` is called.
+    """
 
     def __init__(self, address: Address, queries: Queries | None = None) -> None:
         self._address, self._queries = address, queries or Queries(address.schema)
@@ -53,7 +78,9 @@ class IndexBuilder:
             threading.Thread(target=self._finish_or_warn, name="osprotocol-indexes", daemon=True).start()
 
     def _finish_or_warn(self) -> None:
-        delay_s = _POLL_S  # a short command leaves the work to others
+        """Build the indexes on the background thread. After a failure, log a warning and try again later."""
+        # Wait before the first try, so that a short-lived command leaves the work to other processes.
+        delay_s = _POLL_S
         while self._queries.lacks_indexes and not self._closed.wait(delay_s):
             try:
                 self.finish(_log.info)
@@ -63,7 +90,14 @@ class IndexBuilder:
                     _log.warning("%s", error)
 
     def finish(self, notify: Callable[[str], None]) -> None:
-        """Return when this process or another has built them all. Raise `StoreError` if a build fails."""
+        """Block until this process or another has finished all indexes, or until the builder is closed.
+
+        Args:
+            notify: called with a message for the operator if there is anything to build.
+
+        Raises:
+            StoreError: a build has failed.
+        """
         try:
             with translated(self._address.shown), closing(Connection(self._address, self._queries)) as self._connection:
                 if names := unfinished_indexes(self._connection, self._address):
@@ -76,22 +110,28 @@ class IndexBuilder:
         self._queries.lacks_indexes = False
 
     def _try_to_build(self, connection: Connection) -> bool:
-        with closing(Connection(self._address, self._queries)) as guard:
-            guard.begin_long()  # behind a pooler, only a transaction can hold a lock
-            if is_our_turn := guard.execute(_IS_OUR_TURN, (f'"{self._address.schema}"',)).rows == [(True,)]:
-                guard.run_script("SELECT")  # releases the last statement's snapshot, which a build would wait for
+        """Build all unfinished indexes on `connection`. Return False at once if another build is in progress.
+
+        A concurrent build cannot run inside a transaction, so a second connection holds the advisory lock.
+        """
+        with closing(Connection(self._address, self._queries)) as lock_connection:
+            lock_connection.begin_long()  # Behind a pooler, only a transaction can hold a lock.
+            if may_build := lock_connection.execute(_IS_OUR_TURN, (f'"{self._address.schema}"',)).rows == [(True,)]:
+                # This releases the previous statement's snapshot, which the build would otherwise wait for.
+                lock_connection.run_script("SELECT")
                 if not connection.is_pooled:
                     timeouts = NO_TIMEOUTS | no_session_timeouts(connection.session.info.server_version)
                     connection.execute(set_config(timeouts, is_local=False))
-                with connection.timeout(_POOL_TIMEOUT_S):  # the guard may hold a pooler's only connection
+                # The lock's transaction may occupy a pooler's only server connection, and this query would then hang.
+                with connection.timeout(_POOL_TIMEOUT_S):
                     unfinished = unfinished_indexes(connection, self._address)
-                for statement in (one for statements in unfinished.values() for one in statements):
+                for statement in (sql for statements in unfinished.values() for sql in statements):
                     connection.run_script(statement)
-            guard.end("ROLLBACK")
-        return is_our_turn
+            lock_connection.end("ROLLBACK")
+        return may_build
 
     def close(self) -> None:
-        """Stop without waiting."""
+        """Stop building and disconnect, without waiting for a build in progress."""
         self._closed.set()
         if self._connection is not None:
             self._connection.cut()

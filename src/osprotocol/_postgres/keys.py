@@ -1,4 +1,8 @@
-"""`Keys`: rows get theirs from the process that makes them, without asking anybody."""
+"""Generates the primary keys of runs and requests without a round trip to the server.
+
+A commit is decided before anything is sent, so it needs its keys in advance. A key is a 64-bit integer like a Snowflake
+id: the high bits count microseconds, and the low 10 bits identify the process.
+"""
 
 from __future__ import annotations
 
@@ -6,28 +10,37 @@ import threading
 from typing import Final
 
 _BEGIN_US: Final = 1_700_000_000_000_000
-"""November 2023: no key is older."""
+"""The instant from which keys count microseconds, in November 2023. No key is older."""
 _PLACE_BITS: Final = 10
+"""How many low bits of a key hold the number of the process."""
 KEY_BEFORE_AT: Final = f"(extract(epoch FROM at - interval '1 min') * 1e6 - {_BEGIN_US})::bigint << {_PLACE_BITS}"
+"""An SQL expression for the lowest key that could be generated one minute before the timestamp column ``at``.
+
+`queries.py` applies it to a row of ``migrations``, to select the runs that were created since that migration.
+"""
 
 
 class Keys:
-    """Numbers that grow with time, on all machines together as well as their clocks agree.
+    """A thread-safe generator of increasing keys. Across machines, the order is only as exact as the clocks.
 
-    Two processes that make a key in the same microsecond have different places; where they have the same one, the
-    second is refused by the table and takes a later key.
+    Two processes that generate a key in the same microsecond normally differ in their process numbers. If those are
+    equal too, the table's primary key rejects the second row, and that process tries again with a later key.
 
     Args:
-        place: of this process among the others.
+        process_number: distinguishes this process from the others; only its low bits are used. The store passes the
+            backend pid of its first connection.
     """
 
-    def __init__(self, place: int) -> None:
-        self._place = place % (1 << _PLACE_BITS)
+    def __init__(self, process_number: int) -> None:
+        self._place = process_number % (1 << _PLACE_BITS)
         self._last_us = 0
         self._lock = threading.Lock()
 
-    def next(self, now: int, known: int) -> int:
-        """A key of this instant, or of the next microsecond that none was made in; higher than one that is `known`."""
+    def next(self, now: int, after_key: int) -> int:
+        """Return a key for the instant `now`, in microseconds, or for the next microsecond that is still unused.
+
+        The key is higher than all earlier keys of this generator, and higher than `after_key`.
+        """
         with self._lock:
-            self._last_us = max(now - _BEGIN_US, self._last_us + 1, (known >> _PLACE_BITS) + 1)
+            self._last_us = max(now - _BEGIN_US, self._last_us + 1, (after_key >> _PLACE_BITS) + 1)
             return self._last_us << _PLACE_BITS | self._place

@@ -1,4 +1,10 @@
-"""The schema, and what brings an older one up to date."""
+"""Creates the PostgreSQL schema, and upgrades an older schema while workers keep running on it.
+
+Each version has a script in ``sql/``, and the table ``migrations`` records the versions that were applied. Every store
+calls `migrate` when it opens, and an advisory lock keeps two processes from applying the same scripts. An upgrade must
+not stall the other processes for long. So it waits only briefly for table locks and tries again, and it leaves new
+indexes to `indexes.py`, which builds them concurrently.
+"""
 
 from __future__ import annotations
 
@@ -46,49 +52,81 @@ MIGRATIONS = {
 }
 """SQL that takes a schema from the version before to the version that is the key."""
 OLDEST = {1: 1, **dict.fromkeys(range(2, 25), 2)}
-"""The oldest version whose code can work with each: while machines are upgraded one by one, both kinds do.
+"""For each schema version, the oldest `SCHEMA_VERSION` whose code can still work with that schema.
 
-Code of version 1 would replay all chapters of a run as one."""
+During a rolling upgrade, old and new code share the schema. Code of version 1 is excluded, because it would replay all
+chapters of a run as one.
+"""
 
 _RIGHTS = (
     "GRANT USAGE ON SCHEMA {schema} TO {role}",
     "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO {role}",
     "GRANT USAGE, SELECT, UPDATE ON ALL SEQUENCES IN SCHEMA {schema} TO {role}",
 )
+"""The privileges that a role needs to use the schema without owning it. `_grant` adds those for functions."""
 _CREATE_FUNCTION = re.compile(r"^CREATE (?:OR REPLACE )?FUNCTION \{schema\}\.(\w+)", re.MULTILINE)
 _FUNCTIONS = """
 SELECT format('%s.%I(%s)', pronamespace::regnamespace, proname, pg_get_function_identity_arguments(oid)) FROM pg_proc
 WHERE pronamespace = to_regnamespace($1) AND proname::text = ANY(string_to_array($2, ' '))
 """
+"""Lists the signatures of the schema's functions whose names are in the space-separated list $2."""
 _WHO_WORKS = """
 SELECT DISTINCT grantee::text FROM information_schema.role_table_grants
 WHERE table_schema = $1 AND table_name = 'runs' AND privilege_type = 'INSERT'
 AND grantee NOT IN ('PUBLIC', current_user)
 """
+"""Lists the other roles that use the schema, which are recognized by their privilege to insert runs."""
 _TABLES = "SELECT relname::text FROM pg_class WHERE relnamespace = to_regnamespace($1) AND relkind::text ~ $2"
+"""Lists the relations of a schema whose ``relkind`` matches the pattern $2: ``r`` for tables, ``v`` for views."""
 _HOLDERS = """
 SELECT coalesce(pid::text, 'of a prepared transaction'), virtualtransaction FROM pg_locks
 WHERE relation = to_regclass($1) AND granted AND mode <> 'SIReadLock' AND ($2 = 1 OR mode !~ '^(AccessShare|Row)')
 AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
 """
+"""Lists the backend pid and virtual transaction id of each holder of a lock that blocks ours on the relation $1.
+
+If $2 is true, we want ``ACCESS EXCLUSIVE``, which every lock blocks. Otherwise we want ``SHARE UPDATE EXCLUSIVE``,
+which ordinary reads and writes do not block.
+"""
 CREATE_INDEX = re.compile(r"^CREATE INDEX (\w+) ([^;]+);", re.MULTILINE)
-"""An upgrade leaves these to `indexes.py`. None is unique, so only speed depends on them."""
+"""Matches the name and definition of each index that an upgrade leaves to `indexes.py`.
+
+Unique indexes do not match, so only speed depends on the indexes that are built later.
+"""
 REPLACED = "_replaced_in_"
+"""Marks the name of an old index that stays in use until `indexes.py` has built its replacement."""
 _DROP_INDEX = re.compile(r"^DROP INDEX ([^;]+);", re.MULTILINE)
 _ALTERED = re.compile(r"(?:TABLE|VIEW|ON|REFERENCES) \{schema\}\.(\w+)")
+"""Matches the tables and views that a script changes or refers to. The upgrade locks those that already exist."""
 _LOCKED_ALONE = ("workers", "messages", "parts", "schedules", "users")
-"""Commits use these both before and after `runs`, so no order is safe: each gets its columns in its own transaction."""
+"""Tables that get their new columns in a transaction of their own.
+
+Commits lock these tables both before and after ``runs``, so no order of locking them together is safe from deadlocks.
+"""
 _LOCK_TIMEOUT_S = 0.4
-"""For all locks together: everyone queues behind them, and after a second PostgreSQL aborts someone for a deadlock."""
+"""How long one try waits for all of its ``ACCESS EXCLUSIVE`` locks together.
+
+Every other session queues behind a waiting lock, and after a second PostgreSQL aborts one side of a deadlock.
+"""
 _VACUUM_TIMEOUT_S = 10.0
-"""Autovacuum gives way only to a lock that has waited for `deadlock_timeout`, by default a second."""
+"""How long one try waits for the locks that stop autovacuum.
+
+Autovacuum yields only to a lock request that has waited for ``deadlock_timeout``, which is a second by default.
+"""
+# The pause between two tries to lock the tables, and the time after which the upgrade gives up.
 _RETRY_DELAY_S, _RETRY_WINDOW_S = 0.5, 30.0
 
 _log = logging.getLogger("osprotocol")
 
 
 class _Transaction(NamedTuple):
-    """One transaction of an upgrade: it locks tables, executes a script, and then renews the rights of roles."""
+    """One transaction of an upgrade, which locks tables, executes a script, and then grants privileges.
+
+    Attributes:
+        locked_tables: the tables and views to lock first, in order.
+        script: SQL in which ``{schema}`` stands for the quoted name of the schema.
+        granted_roles: the roles that need privileges on whatever the script creates.
+    """
 
     locked_tables: list[str]
     script: str
@@ -96,12 +134,12 @@ class _Transaction(NamedTuple):
 
 
 def migrate(connection: Connection, address: Address) -> None:
-    """Bring the schema to `SCHEMA_VERSION`, except for the indexes that `indexes.py` builds.
+    """Create the schema or upgrade it to `SCHEMA_VERSION`, except for the indexes that `indexes.py` builds.
 
     Raises:
-        SchemaTooNewError: this code cannot work with what a newer osprotocol made of it.
-        EngineError: the role may not do it, or the schema is some other program's.
-        StoreError: another transaction keeps its tables locked.
+        SchemaTooNewError: a newer osprotocol has upgraded the schema beyond what this code can work with.
+        EngineError: the role may not change the schema, or the schema belongs to another program.
+        StoreError: another transaction keeps the tables locked.
     """
     deadline = monotonic_s() + _RETRY_WINDOW_S
     with translated(address.shown):
@@ -111,6 +149,7 @@ def migrate(connection: Connection, address: Address) -> None:
                 for transaction in _transactions(connection, address, version):
                     connection.begin_long()
                     connection.execute("SELECT pg_advisory_xact_lock(hashtext($1))", (f"osprotocol {address.schema}",))
+                    # Another process may have upgraded the schema while this one waited for the lock.
                     if version_of(connection, address) == version:
                         if version == 0:
                             _make_schema(connection, address)
@@ -130,37 +169,55 @@ def migrate(connection: Connection, address: Address) -> None:
 
 
 def _transactions(connection: Connection, address: Address, version: int) -> list[_Transaction]:
-    """Return the transactions of an upgrade. Only the last changes the version."""
+    """Return the transactions that upgrade the schema from `version`, where 0 means that there is no schema.
+
+    Only the last transaction changes the version. The earlier ones can be repeated if the upgrade is interrupted.
+    """
     script = ""
     for number in range(version + 1, SCHEMA_VERSION + 1):
         script += _without_history(connection, number) if version else MIGRATIONS[number]
         script += f"INSERT INTO {{schema}}.migrations (version, oldest) VALUES ({number}, {OLDEST[number]});"  # noqa: S608
     if version == 0:
         return [_Transaction([], script)]
-    existing, early = [name for (name,) in connection.execute(_TABLES, (f'"{address.schema}"', "r|v")).rows], []
-    for table in (one for one in _LOCKED_ALONE if one in existing):
-        additions = re.compile(rf"^ALTER TABLE \{{schema\}}\.{table} ADD COLUMN [^;]+;", re.MULTILINE)
-        if found := "".join(additions.findall(script)):
-            early.append(_Transaction([table], found.replace("ADD COLUMN", "ADD COLUMN IF NOT EXISTS")))
-            script = additions.sub("", script)
-    altered = [name for name in dict.fromkeys(_ALTERED.findall(script)) if name in existing]
-    # Even older code needs the new tables and functions, through its triggers.
+    existing_tables, column_transactions = (
+        [name for (name,) in connection.execute(_TABLES, (f'"{address.schema}"', "r|v")).rows],
+        [],
+    )
+    for table in (name for name in _LOCKED_ALONE if name in existing_tables):
+        add_column_pattern = re.compile(rf"^ALTER TABLE \{{schema\}}\.{table} ADD COLUMN [^;]+;", re.MULTILINE)
+        if add_columns := "".join(add_column_pattern.findall(script)):
+            column_transactions.append(
+                _Transaction([table], add_columns.replace("ADD COLUMN", "ADD COLUMN IF NOT EXISTS"))
+            )
+            script = add_column_pattern.sub("", script)
+    tables_to_lock = [name for name in dict.fromkeys(_ALTERED.findall(script)) if name in existing_tables]
+    # Even roles that run older code need privileges on the new tables and functions, because triggers use them.
     roles = [role for (role,) in connection.execute(_WHO_WORKS, (address.schema,)).rows]
-    probe = _Transaction(altered, "")  # meets a long transaction before anything has changed
-    return [probe, *early, _Transaction(altered, script, roles)]
+    # The probe only takes the locks, so that a long transaction stops the upgrade before anything has changed.
+    probe = _Transaction(tables_to_lock, "")
+    return [probe, *column_transactions, _Transaction(tables_to_lock, script, roles)]
 
 
-def _lock(connection: Connection, address: Address, order: list[str], deadline: float) -> None:
-    """Lock tables and views. Between tries only the advisory lock is held, so running processes continue."""
+def _lock(connection: Connection, address: Address, tables: list[str], deadline: float) -> None:
+    """Lock tables and views exclusively, trying again until `deadline` on the monotonic clock.
+
+    Between tries only the advisory lock is held, so running processes continue. `tables` is reordered in place.
+
+    Raises:
+        StoreError: the deadline has passed. The message names the sessions that are in the way.
+    """
     has_warned = False
     connection.execute("SAVEPOINT unlocked")
-    while busy := _first_busy(connection, address, order):
+    while busy := _first_busy(connection, address, tables):
         name, is_exclusive = busy
-        order.insert(0, order.pop(order.index(name)))  # others may lock it before the rest
+        # Other sessions may lock the busy table before the rest, so the next try locks it first too.
+        tables.insert(0, tables.pop(tables.index(name)))
         connection.execute("ROLLBACK TO unlocked")
         arguments = f'"{address.schema}".{name}', is_exclusive
         holders = set(connection.execute(_HOLDERS, arguments).rows)
-        stand_still(_RETRY_DELAY_S)  # whoever only queued behind us is done after this
+        # Sessions that merely queued behind us finish during this pause. Only those that still hold a lock afterward
+        # are reported.
+        stand_still(_RETRY_DELAY_S)
         pids = ", ".join(sorted(pid for pid, _ in holders & set(connection.execute(_HOLDERS, arguments).rows)))
         cause = f"open transactions on {name} (backend pid {pids})" if pids else f"constant traffic on {name}"
         if monotonic_s() >= deadline:
@@ -172,35 +229,54 @@ def _lock(connection: Connection, address: Address, order: list[str], deadline: 
 
 
 def _first_busy(connection: Connection, address: Address, names: list[str]) -> tuple[str, bool] | None:
-    """Lock out autovacuum, and then everyone. Return the table that timed out, and whether in the second pass."""
+    """Try once to lock all named relations. Return None on success, or else the relation that timed out.
+
+    The first round takes ``SHARE UPDATE EXCLUSIVE`` locks, which stop autovacuum but let reads and writes continue. The
+    second takes ``ACCESS EXCLUSIVE`` locks. The flag beside the returned name is True if the second round failed.
+    """
     for mode, timeout_s in (("SHARE UPDATE", _VACUUM_TIMEOUT_S), ("ACCESS", _LOCK_TIMEOUT_S)):
-        end = monotonic_s() + timeout_s
-        for name in (one for one in names if mode == "ACCESS" or not one.endswith("_view")):
+        deadline = monotonic_s() + timeout_s
+        for name in (relation for relation in names if mode == "ACCESS" or not relation.endswith("_view")):
             lock = f'LOCK "{address.schema}".{name} IN {mode} EXCLUSIVE MODE'
-            if name.endswith("_view"):  # LOCK would include the tables under it; this changes nothing
+            # LOCK on a view would also lock its tables. This ALTER changes nothing, and locks only the view.
+            if name.endswith("_view"):
                 lock = f'ALTER VIEW "{address.schema}".{name} SET SCHEMA "{address.schema}"'
             try:
-                connection.run_script(f"SET LOCAL lock_timeout = {max(1, int(1_000 * (end - monotonic_s())))}; {lock}")
+                connection.run_script(
+                    f"SET LOCAL lock_timeout = {max(1, int(1_000 * (deadline - monotonic_s())))}; {lock}"
+                )
             except (errors.LockNotAvailable, errors.DeadlockDetected):
                 return name, mode == "ACCESS"
     return None
 
 
 def _without_history(connection: Connection, number: int) -> str:
-    """A migration that builds no index, and reads by index. An index that it replaces stays, under another name."""
+    """Return the script of migration `number`, adapted so that it is quick on a schema with many rows.
+
+    ``CREATE INDEX`` statements are removed. An index that the script would drop is renamed instead, so that it stays in
+    use until `indexes.py` has built its replacement.
+    """
     rename = "ALTER INDEX IF EXISTS {{schema}}.{0} RENAME TO {0}" + f"{REPLACED}{number};"
     script = CREATE_INDEX.sub("", MIGRATIONS[number])
     script = _DROP_INDEX.sub(lambda drop: "".join(map(rename.format, re.findall(r"\.(\w+)", drop[1]))), script)
     if number == 4 and not connection.rows("find_setting", ("moved-from",)):
-        script = re.sub(r"(?m)^(WITH|UPDATE) [^;]+;", "", script)  # these repair only rows that came from a file
-    return "".join(f"SET LOCAL enable_{one} = {number <= 4};" for one in ("seqscan", "hashjoin", "mergejoin")) + script
+        # These statements only repair rows that ``osp move`` copied from a file, and this schema has none.
+        script = re.sub(r"(?m)^(WITH|UPDATE) [^;]+;", "", script)
+    # Migrations after version 4 must find their rows by index, so plans that read whole tables are turned off for them.
+    return (
+        "".join(f"SET LOCAL enable_{plan_type} = {number <= 4};" for plan_type in ("seqscan", "hashjoin", "mergejoin"))
+        + script
+    )
 
 
 def prepare(url: str, roles: Sequence[str]) -> int:
-    """Make the schema or bring it up to date, and let roles work with it that may not change it; gives its version.
+    """Create or upgrade the schema, grant `roles` the privileges to use it, and return its version.
+
+    This is the first part of ``osp migrate``. The roles can then run workers without being allowed to change the
+    schema.
 
     Raises:
-        EngineError: there is no such role, or whoever connects may not do it.
+        EngineError: one of the roles does not exist, or the connecting role lacks the necessary privileges.
     """
     address = read_address(url)
     connection = Connection(address, Queries(address.schema))
@@ -213,13 +289,13 @@ def prepare(url: str, roles: Sequence[str]) -> int:
 
 
 def _grant(connection: Connection, address: Address, roles: Sequence[str]) -> None:
-    """Let roles use the tables, sequences and functions that the schema has now."""
+    """Grant `roles` the privileges to use the tables, sequences and functions that exist in the schema."""
     if not roles:
         return
     schema = sql.Identifier(address.schema)
     grantees = sql.SQL(", ").join(map(sql.Identifier, roles))
-    statements = [sql.SQL(right).format(schema=schema, role=grantees) for right in _RIGHTS]
-    # Not ALL FUNCTIONS: an extension may keep its own in this schema, and restrict them.
+    statements = [sql.SQL(template).format(schema=schema, role=grantees) for template in _RIGHTS]
+    # ALL FUNCTIONS is avoided, because an extension may keep its own functions in this schema and restrict them.
     names = " ".join(_CREATE_FUNCTION.findall("\n".join(MIGRATIONS.values())))
     for (function,) in connection.execute(_FUNCTIONS, (f'"{address.schema}"', names)).rows:
         statements.append(sql.SQL("GRANT EXECUTE ON FUNCTION {} TO {}").format(sql.SQL(function), grantees))
@@ -227,9 +303,14 @@ def _grant(connection: Connection, address: Address, roles: Sequence[str]) -> No
 
 
 def version_of(connection: Connection, address: Address) -> int:
-    """The version of the schema; 0 where there is none."""
+    """Return the version of the schema, or 0 if it has not been created.
+
+    Raises:
+        SchemaTooNewError: the schema needs newer code than this.
+    """
     table = f'"{address.schema}".migrations'
-    # Reading pg_class refreshes the session's cache of names, which a wait for an advisory lock does not.
+    # Reading pg_class refreshes the session's catalog cache, which waiting for an advisory lock does not. Otherwise a
+    # table that another process has just created could go unnoticed.
     if not connection.execute("SELECT 1 FROM pg_class WHERE oid = to_regclass($1)", (table,)).rows:
         return 0
     newest = connection.execute(f"SELECT version, oldest FROM {table} ORDER BY version DESC LIMIT 1")  # noqa: S608
@@ -240,9 +321,10 @@ def version_of(connection: Connection, address: Address) -> int:
 
 
 def _make_schema(connection: Connection, address: Address) -> None:
+    """Create the empty schema unless it exists, and reject one that already has tables of another program."""
     if connection.execute(_TABLES, (f'"{address.schema}"', "r")).rows:
         problem = f"schema {address.schema} has tables of another program; use another schema with ?schema=NAME"
         raise EngineError(address.shown, problem)
-    # IF NOT EXISTS needs the right to create schemas even where the schema exists.
+    # CREATE SCHEMA IF NOT EXISTS would need the privilege to create schemas even if the schema exists.
     if connection.execute("SELECT to_regnamespace($1)", (f'"{address.schema}"',)).rows == [(None,)]:
         connection.execute(f'CREATE SCHEMA "{address.schema}"')

@@ -1,7 +1,10 @@
-"""`NewRuns`: predicts the state of a run that a notification announces, so that its claim needs no read before it.
+"""Predicts the state of a newly started run, so that a worker can claim it in one round trip instead of two.
 
-The claim is decided on the prediction as on any other state. Its statement writes nothing unless the prediction is
-right, and the same round trip reads what cannot be predicted.
+A notification carries only the key of a new run and its lane, which is the queue that the start chose, or else the
+workflow's name. New runs of a lane usually have the same options, so the worker assumes those of the last one, and
+decides the claim on that predicted state. The commit statement writes nothing unless the prediction is right, and the
+same round trip reads the columns that cannot be predicted. A wrong prediction costs one round trip, after which the
+worker searches for ready runs as usual.
 """
 
 from __future__ import annotations
@@ -15,39 +18,53 @@ from osprotocol._store.rows import checksum, event_of_row
 from osprotocol._values.json import encode
 
 IDENTITY: Final = ("id", "seed", "labels", "idempotency_key", "input_digest", "started_in", "created_at")
-"""The columns in which new runs differ. No claim depends on them, except on a ``created_at`` that is after it."""
+"""The columns that differ from one new run to the next, and are read together with the claim's commit.
+
+No claim depends on them, unless ``created_at`` is later than the claim. Such a prediction counts as wrong.
+"""
 OPTIONS: Final = tuple(column for column in RUN_COLUMNS if column in Start._fields and column not in ("key", *IDENTITY))
 """The other columns that a start sets. Until a run has a second event, the rest of its state follows from these."""
 _options_of = reader_of(OPTIONS)
 _NO_IDENTITY: Final = {column: getattr(RunState(), column) for column in IDENTITY}
+"""The placeholders that a predicted state has in its `IDENTITY` columns."""
 
 
 class _Example(NamedTuple):
-    """The last new run of a lane. It `is_typical` unless it differs from the one before."""
+    """The last new run that a search found in a lane.
+
+    Attributes:
+        state: the run's state before it was claimed.
+        is_typical: whether predictions may be based on the run. False if its options differ from those of the previous
+            example, or if it has a parent, a limit or an expiry.
+    """
 
     state: RunState
     is_typical: bool
 
 
 class NewRuns:
-    """Expects a new run to have the options of the last one that a search has found in its lane."""
+    """Predicts that a new run has the same options as the last new run that a search found in its lane."""
 
     def __init__(self) -> None:
         self._example_by_lane: dict[int, _Example] = {}
 
-    def learn(self, found: RunState) -> None:
-        """Take a ready run as the example for its lane, if it is new."""
-        if found.event != 1:
+    def learn(self, state: RunState) -> None:
+        """Remember a ready run as the example for its lane, unless the run has more events than its start."""
+        if state.event != 1:
             return
-        lane = lane_checksum(found)
-        last = self._example_by_lane.get(lane)
-        is_like_last = last is None or _options_of(last.state) == _options_of(found)
-        depends_on_other_runs = found.parent is not None or found.line is not None
-        is_predictable = not depends_on_other_runs and found.expires_at is None
-        self._example_by_lane[lane] = _Example(found, is_typical=is_like_last and is_predictable)
+        lane = lane_checksum(state)
+        previous = self._example_by_lane.get(lane)
+        matches_previous = previous is None or _options_of(previous.state) == _options_of(state)
+        depends_on_other_runs = state.parent is not None or state.line is not None
+        is_predictable = not depends_on_other_runs and state.expires_at is None
+        self._example_by_lane[lane] = _Example(state, is_typical=matches_previous and is_predictable)
 
     def predict(self, payload: NotifyPayload) -> RunState | None:
-        """Return the likely state of the run, without its `IDENTITY`, if a payload announces just one new run."""
+        """Return the likely state of the run that a notification announces, with placeholders for `IDENTITY`.
+
+        Returns None unless the payload announces exactly one run, the run is new and ready, and its lane has a typical
+        example.
+        """
         if not payload.ready == len(payload.first_by_run) == len(payload.workflows) == 1:
             return None
         [(key, first_event)] = payload.first_by_run.items()
@@ -59,15 +76,16 @@ class NewRuns:
 
 
 def check_of(predicted: RunState, claimed_at: int) -> tuple[str, ...]:
-    """Return the query that has a row if a prediction is wrong, followed by its arguments."""
+    """Return the name and arguments of the query that finds a row if `predicted` cannot be claimed as predicted."""
     return "wrong_prediction", str(predicted.key), encode(_options_of(predicted)), str(claimed_at)
 
 
 def read_identity(key: int, row: tuple[Any, ...]) -> tuple[dict[str, Any], list[Event]]:
-    """Return the columns and the journal in a row of ``identity_of_run``.
+    """Return the `IDENTITY` columns and the journal of the run with `key`, from a row of ``identity_of_run``.
 
-    A damaged journal is returned empty. The worker then reads it as it reads a long one, and quarantines the run.
+    The journal is the run's first event, or empty if that event is damaged. The worker then reads the journal
+    separately, as it does a long one, and quarantines the run.
     """
-    *event, stored = row[len(IDENTITY) :]
-    journal = [event_of_row(event)] if checksum(key, event) == stored else []
+    *event_columns, stored_checksum = row[len(IDENTITY) :]
+    journal = [event_of_row(event_columns)] if checksum(key, event_columns) == stored_checksum else []
     return dict(zip(IDENTITY, row, strict=False)), journal

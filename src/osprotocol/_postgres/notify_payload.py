@@ -1,4 +1,10 @@
-"""`NotifyPayload`: the notification that a process sends to the others about its commits."""
+"""The payload of the ``NOTIFY`` with which a process announces its commits to the other processes.
+
+A payload only says which runs changed and whether there is work; receivers read the changes themselves from the
+journal. Any role can listen, so it carries no names or values. A run's lane, which is the queue that its start chose or
+else the name of its workflow, is sent as a checksum, so that workers of other queues can ignore the notification.
+Processes of earlier releases share the channel, so the format of `NotifyPayload.texts` must stay readable for them.
+"""
 
 from __future__ import annotations
 
@@ -11,22 +17,25 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._values.json import decode, encode
 
 _ANY_WORKFLOW = -1
+"""Stands among the checksums of lanes if some lanes are unknown, so that the payload concerns every worker."""
 _RUNS_AT_ONCE, _MOST_WORKFLOWS = 230, 50
-"""This many fit into the 8000 bytes of a notification."""
+"""How many runs and lane checksums fit together into the 8000 bytes of one notification."""
 
 
 @dataclass(slots=True)
 class NotifyPayload:
-    """What happened in one or several commits.
+    """A summary of what happened in one or several commits.
 
     Attributes:
-        first_by_run: the runs that changed, with the number of the first event that is new.
-        ready: how many of them wait for a worker, or became ready in the same batch.
-        due_at: the earliest instant at which one of them is due.
-        has_deleted: runs were deleted.
-        has_workers: workers joined, changed or left.
-        is_urgent: a process may wait for it. Otherwise it only reports the progress of a worker's runs, and is batched.
-        workflows: checksums of the names of those runs' workflows, or of the queues that their starts chose.
+        first_by_run: for the key of each changed run, the number of its first new event.
+        ready: how many runs wait for a worker. If any do, the runs that the sender claimed in the same batch count too,
+            because each worker's fair share is a part of the whole batch.
+        due_at: the earliest instant at which an announced timer is due; None if there is no timer.
+        has_deleted: whether runs were deleted.
+        has_workers: whether workers joined, changed or left, or the pauses changed.
+        is_urgent: whether another process may be waiting for the notification. Otherwise it only reports the progress
+            of a worker's runs, and is delayed and merged with others. This field is not sent.
+        workflows: the checksums of the lanes of the announced runs.
     """
 
     first_by_run: dict[int, int] = field(default_factory=dict)
@@ -38,38 +47,43 @@ class NotifyPayload:
     workflows: set[int] = field(default_factory=set)
 
     def concerns(self, names: Iterable[str]) -> bool:
-        """Return whether it may be about one of these workflows."""
+        """Return whether the payload may be about a run in one of the named workflows or queues."""
         return _ANY_WORKFLOW in self.workflows or not self.workflows.isdisjoint(_checksums(frozenset(names)))
 
     def note_ready(self, state: RunState) -> None:
-        """Add a run that has not changed, and that a worker may have missed."""
+        """Announce an unchanged ready run, which other workers may have skipped while its row was locked."""
         self.ready += 1
         self.workflows.add(lane_checksum(state))
 
     def note_held(self, ready_at: int | None, due_at: int | None) -> None:
-        """Add a run that was locked, so that a worker may have skipped it or its timer."""
+        """Announce a run that other workers may have skipped while its row was locked, given only its two times.
+
+        `ready_at` is None if the run is not ready, and `due_at` is None if it has no timer.
+        """
         if ready_at is not None:
             self.ready += 1
             self.workflows.add(_ANY_WORKFLOW)
         self.note_due(due_at)
 
-    def note(self, state: RunState, first: int) -> None:
-        """Add a changed run, with the number of its first new event."""
-        self.first_by_run[state.key] = min(first, self.first_by_run.get(state.key, first))
+    def note(self, state: RunState, first_event: int) -> None:
+        """Announce a changed run, with the number of its first new event."""
+        self.first_by_run[state.key] = min(first_event, self.first_by_run.get(state.key, first_event))
         self.ready += state.ready_at is not None
         self.workflows.add(lane_checksum(state))
+        # Unlike `due_at`, `timer_at` includes the run's expiry and its deletion.
         self.note_due(state.timer_at if state.expires_at or state.keep_us else state.due_at)
 
-    def note_due(self, at: int | None) -> None:
-        """Add a timer."""
-        if at is not None:
-            self.due_at = at if self.due_at is None else min(at, self.due_at)
+    def note_due(self, due_at: int | None) -> None:
+        """Announce a timer, of which only the earliest is kept. None has no effect."""
+        if due_at is not None:
+            self.due_at = due_at if self.due_at is None else min(due_at, self.due_at)
 
     def add(self, other: NotifyPayload) -> None:
         """Merge another payload into this one."""
-        for run, first in other.first_by_run.items():
-            self.first_by_run[run] = min(first, self.first_by_run.get(run, first))
+        for key, first_event in other.first_by_run.items():
+            self.first_by_run[key] = min(first_event, self.first_by_run.get(key, first_event))
         self.ready += other.ready
+        # A payload without lanes, such as one from an earlier release, may concern any lane.
         self.workflows |= other.workflows or {_ANY_WORKFLOW}
         self.note_due(other.due_at)
         self.has_deleted = self.has_deleted or other.has_deleted
@@ -77,32 +91,39 @@ class NotifyPayload:
         self.is_urgent = self.is_urgent or other.is_urgent
 
     def texts(self) -> Iterator[str]:
-        """Yield the payload as notification texts."""
-        facts = (self.due_at, self.has_deleted, self.has_workers)
+        """Yield the payload as JSON texts that each fit into one notification.
+
+        Each text is a list of the ready count, the due time, the two flags, and pairs of a run's key and its first new
+        event. Only the first text carries the ready count, because receivers add the counts up.
+        """
+        common_fields = (self.due_at, self.has_deleted, self.has_workers)
         runs = [*self.first_by_run.items()]
         for start in range(0, max(1, len(runs)), _RUNS_AT_ONCE):
-            some: list[tuple[int, object]] = [*runs[start : start + _RUNS_AT_ONCE]]
-            if some and 0 < len(self.workflows) <= _MOST_WORKFLOWS:
-                # Earlier releases accept no further field. They make a dict of the runs, which drops this entry.
-                first_key, _ = some[0]
-                some.insert(0, (first_key, [*self.workflows]))
-            yield encode([0 if start else self.ready, *facts, some])
+            entries: list[tuple[int, object]] = [*runs[start : start + _RUNS_AT_ONCE]]
+            if entries and 0 < len(self.workflows) <= _MOST_WORKFLOWS:
+                # Earlier releases accept no further field, so the lanes go into an extra pair with the first run's key.
+                # Receivers make a dict of the pairs, in which the real pair replaces this one.
+                first_key, _ = entries[0]
+                entries.insert(0, (first_key, [*self.workflows]))
+            yield encode([0 if start else self.ready, *common_fields, entries])
 
 
 def parse_payloads(texts: Iterable[str]) -> NotifyPayload:
     """Parse notification texts into one merged payload."""
     merged = NotifyPayload()
     for text in texts:
-        ready, due_at, has_deleted, has_workers, runs = decode(text)
-        ready = len(runs) if ready is True else int(ready)  # release 62416b8 sends only whether there are any
-        _, first_value = runs[0] if runs else (None, None)  # `texts` may have put the workflows there
-        workflows = set(first_value) if isinstance(first_value, list) else set()
-        merged.add(NotifyPayload(dict(runs), ready, due_at, has_deleted, has_workers, workflows=workflows))
+        ready, due_at, has_deleted, has_worker_changes, runs = decode(text)
+        # Release 62416b8 sends only whether any run is ready, instead of a count.
+        ready = len(runs) if ready is True else int(ready)
+        # `NotifyPayload.texts` may have put the checksums of the lanes into the first pair.
+        _, first_value = runs[0] if runs else (None, None)
+        lane_checksums = set(first_value) if isinstance(first_value, list) else set()
+        merged.add(NotifyPayload(dict(runs), ready, due_at, has_deleted, has_worker_changes, workflows=lane_checksums))
     return merged
 
 
 def lane_checksum(state: RunState) -> int:
-    """Return what stands for a run in `NotifyPayload.workflows`."""
+    """Return the checksum of a run's lane: the queue that its start chose, or else the name of its workflow."""
     return _checksum(state.queue or state.workflow)
 
 
@@ -112,5 +133,5 @@ def _checksums(names: frozenset[str]) -> frozenset[int]:
 
 
 @lru_cache(4_096)
-def _checksum(workflow: str) -> int:
-    return crc32(workflow.encode())
+def _checksum(name: str) -> int:
+    return crc32(name.encode())

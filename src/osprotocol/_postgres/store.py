@@ -1,4 +1,13 @@
-"""The PostgreSQL store: commits a batch of operations, and decides it again after a conflict with another process."""
+"""The PostgreSQL store: one process's handle on the database, which commits batches and opens readers.
+
+Commits use optimistic concurrency. Every change of a run inserts the run's next event number, which is unique, so of
+two processes that decide on the same state, the second fails. It then runs all operations of its batch again, which is
+called a try. If the connection is lost after a commit was sent, the commit is in doubt, and later tries check whether
+it was stored before they write anything.
+
+The base class `Follower` reads what other processes have committed, on the thread of the `NotificationListener`. While
+nothing in the process works or waits, the store rests: it stops listening and keeps only one connection.
+"""
 
 from __future__ import annotations
 
@@ -44,12 +53,15 @@ from osprotocol._tracing.error_log import is_interrupt
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
 _TURNS_S: Final = 1.0
-"""How long commits take turns with other processes after one of them had to give way."""
+"""How long commits take the turn lock after one of them timed out on an advisory lock. See
+`PostgresTransaction.lock`."""
 _TRIES: Final = 100
 """Each conflict means that another process made progress, so this bound only guards against our own bugs."""
 _RESTING_BEAT_S: Final = 15.0
+"""How often a resting store still runs the heartbeat query, which keeps its clock in step with the server."""
 T = TypeVar("T")
 Save = Callable[[Address, Path, int], None]
+"""Copies the schema at an address into a new file. Its last argument is the current time."""
 _COLLISIONS = (
     OutdatedError,
     errors.UniqueViolation,
@@ -57,16 +69,23 @@ _COLLISIONS = (
     errors.DeadlockDetected,
     errors.SerializationFailure,
 )
+"""The errors that mean a conflict with another process, after which the batch is decided again.
+
+A unique violation means that an event number or key was taken. The commit statement divides by zero on purpose if one
+of its runs was deleted.
+"""
 
 
 class Store(Follower):
-    """The database as one process has it open.
+    """One process's handle on a PostgreSQL database. It implements the protocol in `_store/interface.py`.
+
+    Creating it connects to the server, migrates the schema and starts the background threads.
 
     Args:
-        address: where it is.
-        clock: for the instant of each commit.
+        address: the parsed URL of the database.
+        clock: provides the instant of each commit.
         durability: ``off`` for tests. Anything else means ``full``, because a server may crash while its workers live.
-        save: copies the whole schema into a file.
+        save: copies the whole schema into a file, for `backup`.
     """
 
     path = None
@@ -86,17 +105,20 @@ class Store(Follower):
         self._queries = Queries(address.schema)
         self._channel = f"osprotocol {address.schema}"
         self._closed = False
-        self._sending: threading.Event | None = None  # only while the event loop is in `wait_until_sending`
+        # This is None unless the event loop is blocked in `wait_until_sending`.
+        self._sending: threading.Event | None = None
         self._takes_turns_until_s = 0.0
+        # Carries `PostgresTransaction.had_rare_keys` from one commit to the next.
         self._had_rare_keys = False
         self._readings: list[PostgresReader] = []
-        first = open_first_connection(self._new_connection, self._set_up)
+        first_connection = open_first_connection(self._new_connection, self._set_up)
         self._failover = Failover(self._new_connection, self._is_behind, self._on_new_server)
-        self._writers = WriteConnections(self._failover.watched(first), self._failover.reconnect)
+        self._writers = WriteConnections(self._failover.watched(first_connection), self._failover.reconnect)
         self.loop_reader = self._new_reader(self._failover.connect)
         self._caller_commits = CallerCommits(
             self._failover.connect,
-            # A process that listens must hear them too, and it ignores what its write connections send.
+            # The listener ignores notifications from this process's write connections, but must receive these. So a
+            # write connection is borrowed only while the listener rests.
             lambda check: self.is_resting and self.on_idle_connection(check),
             self._channel,
         )
@@ -111,26 +133,30 @@ class Store(Follower):
             on_beat=self.beat,
             on_readable=self.wake_readers,
             on_rest=self._rest,
+            # These are lambdas, because the engine replaces `change_filter` after the store is created.
             is_needed=lambda: self.change_filter.is_waiting(),
             may_lag=lambda: self.change_filter.may_lag() and not self.signal_by_run,
             own_backends=self._writers.backends,
         )
         self._indexes = IndexBuilder(address, self._queries)
 
-    def _set_up(self, first: Connection) -> None:
-        """Migrate the schema, and read what the store starts from. This is repeated if the connection is cut."""
-        migrate(first, self.address)
-        self._queries.lacks_indexes = bool(unfinished_indexes(first, self.address))
-        self._keys = Keys(first.backend)
-        self.heartbeat.beat(first, self.clock)  # so a joining worker can claim orphaned runs at once
-        self._skip_journal(first)
+    def _set_up(self, connection: Connection) -> None:
+        """Migrate the schema, and read the store's initial state. This is repeated if the connection is lost."""
+        migrate(connection, self.address)
+        self._queries.lacks_indexes = bool(unfinished_indexes(connection, self.address))
+        self._keys = Keys(connection.backend)
+        # Read the heartbeats at once, so that a joining worker can claim orphaned runs without delay.
+        self.heartbeat.beat(connection, self.clock)
+        self._skip_journal(connection)
         if self.address.listen not in ("", "off"):
-            self._new_listener_connection().close()  # report a wrong URL now
+            # Connect once, so that a wrong ``listen`` URL is reported here and not on the listener's thread.
+            self._new_listener_connection().close()
 
     def _new_connection(self) -> Connection:
         return Connection(self.address, self._queries)
 
     def _new_listener_connection(self) -> Connection:
+        """Open a connection to the URL of the ``listen`` parameter, or to the main URL if there is none."""
         listener_url = self.address.listen
         url = None if listener_url in ("", "off") else listener_url
         return Connection(self.address, self._queries, url=url)
@@ -148,10 +174,11 @@ class Store(Follower):
         return self.heartbeat
 
     def check_usable(self) -> None:
-        """Reject a closed store, and one that a fork inherited.
+        """Raise an error if the store cannot be used in this process.
 
         Raises:
-            EngineClosedError, ForkedProcessError: it is one of those.
+            EngineClosedError: the store is closed.
+            ForkedProcessError: the store was inherited through a fork.
         """
         self._process.check()
         if self._closed:
@@ -161,7 +188,8 @@ class Store(Follower):
         """Do nothing: the server reports it when its database is gone."""
 
     def close(self) -> None:
-        """Close all connections; what was committed stays."""
+        """Stop the background threads and close all connections. Committed data stays."""
+        # A forked child shares the sockets with its parent, which still needs them.
         if not self._process.is_here:
             return
         with self.lock:
@@ -179,7 +207,7 @@ class Store(Follower):
     # ------------------------------------------------------------------ writing
 
     def begin_at_once(self, operations: list[Operation]) -> bool:
-        """Return False: a commit always waits for another machine."""
+        """Return False, because a commit always waits for the server and so must not run on the event loop."""
         return False
 
     def commit(self, operations: list[Operation]) -> CommitBatch:
@@ -188,20 +216,25 @@ class Store(Follower):
         A rejected operation gets its `error`, and the others are committed. If the server rejects the writes of a
         batch, the batch is split into several commits, so that one bad operation does not block the others.
         """
-        group = CommitBatch(operations)
-        group.external_changes = self.change_queue.take()
-        failure = self._try(group)
+        batch = CommitBatch(operations)
+        batch.external_changes = self.change_queue.take()
+        failure = self._try(batch)
         cause = None if failure is None else failure.__cause__
+        # An operational error, such as a full disk, is not the fault of one operation, so splitting would not help.
         if isinstance(cause, psycopg.Error) and not isinstance(cause, psycopg.OperationalError):
-            group.split(self)
-        return group
+            batch.split(self)
+        return batch
 
     def commit_alone(self, operation: Operation) -> None:
-        """Commit one operation on the calling thread, without `lock`. The event loop is not told of its changes."""
+        """Commit one operation on the calling thread, without `lock`, and set its `result` or `error`.
+
+        The blocking client starts runs this way. The changes are not reported to the event loop.
+        """
         failure = self._try(CommitBatch([operation]), is_alone=True)
         cause = None if failure is None else failure.__cause__
         if cause is not None and not isinstance(cause, psycopg.Error):
-            operation.error = cause  # a signal handler of the caller has raised it
+            # The caller's signal handler has raised this, and the caller must get it unwrapped.
+            operation.error = cause
 
     def wait_until_sending(self, start_commit: Callable[[], None], timeout_s: float) -> None:
         """Call `start_commit`, and block until a commit is about to be sent, or for `timeout_s` at most."""
@@ -210,27 +243,32 @@ class Store(Follower):
         sending.wait(timeout_s)
         self._sending = None
 
-    def _try(self, group: CommitBatch, *, is_alone: bool = False) -> OSProtocolError | None:
-        """Decide and write the whole batch, again after each conflict. Return the error that prevented the commit."""
-        precautions = _Precautions()
-        current: _Try | None = None
+    def _try(self, batch: CommitBatch, *, is_alone: bool = False) -> OSProtocolError | None:
+        """Decide and write the whole batch, trying again after each conflict, timeout or lost connection.
+
+        `is_alone` is True for `commit_alone`. Returns None after a commit. Otherwise returns the error that prevented
+        the commit, which every operation of the batch also gets.
+        """
+        retry_state = _Precautions()
+        current_try: _Try | None = None
         connection: Connection | None = None
         try:
             for _ in range(_TRIES):
                 self.check_usable()
                 if connection is None or connection.is_lost:
                     connection = self._writers.take()
-                current = self._begin_try(connection, group.operations, precautions)
+                current_try = self._begin_try(connection, batch.operations, retry_state)
                 try:
-                    committed = self._decide_and_write(connection, current, precautions, is_alone=is_alone)
+                    committed = self._decide_and_write(connection, current_try, retry_state, is_alone=is_alone)
                 except WrongAssumptionError:
-                    precautions.may_assume = False
+                    retry_state.may_assume = False
                 except (OutdatedError, psycopg.Error) as error:
-                    if not self._recover(connection, error, current, precautions):
+                    if not self._recover(connection, error, current_try, retry_state):
                         raise
+                    # The cached states may be stale, so the next try reads its runs from the database.
                     self.owned.clear()
                 else:
-                    self._announce(group, committed, is_alone=is_alone)
+                    self._announce(batch, committed, is_alone=is_alone)
                     return None
             raise StoreError(self.address.shown, f"{_TRIES} tries in a row conflicted with other processes")
         except Exception as error:  # noqa: BLE001 - any error fails this batch, never the writer's thread
@@ -238,137 +276,170 @@ class Store(Follower):
                 with contextlib.suppress(psycopg.Error):
                     connection.end("ROLLBACK")
             self.owned.clear()
-            transaction = None if current is None else current.transaction
-            return group.fail(transaction, failure_of(error, self.address.shown), error)
+            transaction = None if current_try is None else current_try.transaction
+            return batch.fail(transaction, failure_of(error, self.address.shown), error)
         finally:
             if connection is not None:
                 self._writers.give_back(connection)
 
-    def _begin_try(self, connection: Connection, operations: list[Operation], precautions: _Precautions) -> _Try:
+    def _begin_try(self, connection: Connection, operations: list[Operation], retry_state: _Precautions) -> _Try:
+        """Create the transaction for one try. Nothing is sent to the server yet."""
         transaction = PostgresTransaction(connection, self.address.schema, self._keys, self.owned, self.clock.now())
         begun_at_s = monotonic_s()
-        transaction.may_assume = precautions.may_assume and not self._queries.lacks_indexes  # its check needs them
+        # The query that verifies an assumption needs the indexes.
+        transaction.may_assume = retry_state.may_assume and not self._queries.lacks_indexes
         transaction.takes_turn = begun_at_s < self._takes_turns_until_s
         transaction.had_rare_keys = self._had_rare_keys
         return _Try(transaction, operations, begun_at_s)
 
     def _decide_and_write(
-        self, connection: Connection, current: _Try, precautions: _Precautions, *, is_alone: bool
+        self, connection: Connection, current_try: _Try, retry_state: _Precautions, *, is_alone: bool
     ) -> _Committed:
-        """Run the operations and commit them, unless an earlier try turns out to be committed."""
-        transaction = current.transaction
+        """Run the operations and commit them, unless an earlier try that was in doubt turns out to be committed.
+
+        In that case this try is rolled back, and the earlier one is returned in its place.
+        """
+        transaction = current_try.transaction
         connection.keep_plans()
-        if precautions.timeouts:
-            connection.begin(precautions.timeouts)
-        transaction.run_all(current.operations)
-        error = current.operations[0].error if is_alone else None
+        if retry_state.timeouts:
+            connection.begin(retry_state.timeouts)
+        transaction.run_all(current_try.operations)
+        error = current_try.operations[0].error if is_alone else None
         if error is not None and is_interrupt(error):
-            raise error  # it may have cost the connection, and another try would forget it
+            # The exception came from the caller's signal handler. It may have closed the connection, and the next try
+            # would then overwrite the error.
+            raise error
         self.before_commit(transaction)
-        committed = next((sent for sent in precautions.doubtful if sent.transaction.is_in(connection)), None)
-        if committed is not None:
+        earlier_commit = next((commit for commit in retry_state.doubtful if commit.transaction.is_in(connection)), None)
+        if earlier_commit is not None:
             connection.end("ROLLBACK")
-            transaction = current.transaction = committed.restored()
+            transaction = current_try.transaction = earlier_commit.restored()
             if transaction.predicted is not None:
                 transaction.identify_predicted(connection.rows("identity_of_run", (transaction.predicted,)))
             gaps = self._read_gaps(connection, transaction)
-            unsent = transaction.notify_payload(self.owned.worker_key)
+            unsent_payload = transaction.notify_payload(self.owned.worker_key)
         else:
             transaction.check_unchanged()
             gaps = self._read_gaps(connection, transaction)
-            current.is_sent = True
-            unsent = self._send(connection, transaction)
-        if committed is not None or transaction.rests_on_reads(current.operations):
+            current_try.is_sent = True
+            unsent_payload = self._send(connection, transaction)
+        # In both cases the outcome depends on rows that are visible, but that no commit of this try has replicated.
+        if earlier_commit is not None or transaction.rests_on_reads(current_try.operations):
             self._replication.confirm(connection)
-        return _Committed(transaction, gaps, unsent)
+        return _Committed(transaction, gaps, unsent_payload)
 
-    def _recover(self, connection: Connection, error: Exception, failed: _Try, precautions: _Precautions) -> bool:
+    def _recover(self, connection: Connection, error: Exception, failed_try: _Try, retry_state: _Precautions) -> bool:
         """Prepare for another try after a conflict, a timeout or a lost server. Return False for any other error."""
         if isinstance(error, (*_COLLISIONS, *CANCELLED)):
-            if isinstance(error, errors.LockNotAvailable) and failed.transaction.may_give_way:
+            # Such a timeout is the short one with which `PostgresTransaction.lock` avoids deadlocks.
+            if isinstance(error, errors.LockNotAvailable) and failed_try.transaction.may_give_way:
                 self._takes_turns_until_s = monotonic_s() + _TURNS_S
             elif isinstance(error, CANCELLED):
                 log_repeat(self.address.shown, "commit", error)
-                precautions.timeouts |= NO_TIMEOUTS
+                retry_state.timeouts |= NO_TIMEOUTS
             with contextlib.suppress(psycopg.OperationalError):  # the next try notices a lost connection
                 connection.end("ROLLBACK")
             return True
         if isinstance(error, errors.ReadOnlySqlTransaction | errors.FeatureNotSupported):
-            connection.close()  # the pooler points to a standby now, which may be about to take over
+            # The pooler has led to a standby, which may be about to take over. The next try reconnects.
+            connection.close()
             return True
-        if connection.is_lost:  # the timeouts that end a session raise no OperationalError
-            if failed.is_sent:  # it may be committed; its events show that, now or when the next try conflicts
-                precautions.doubtful.append(_Sent(failed.transaction, failed.operations))
-            precautions.timeouts |= idle_timeout_after(monotonic_s() - failed.begun_at_s)
+        # The error's class is not checked, because the timeouts that end a session raise no OperationalError.
+        if connection.is_lost:
+            # The commit is in doubt. If it was stored, its events reveal that, either in the next try or after that try
+            # has conflicted with them.
+            if failed_try.is_sent:
+                retry_state.doubtful.append(_Sent(failed_try.transaction, failed_try.operations))
+            retry_state.timeouts |= idle_timeout_after(monotonic_s() - failed_try.begun_at_s)
             return True
         return False
 
-    def _announce(self, group: CommitBatch, committed: _Committed, *, is_alone: bool) -> None:
-        """Pass the changes of a commit on, to this process and to the others."""
-        transaction, gaps, unsent = committed
-        merge_changes(group.external_changes, gaps)  # after the changes that notifications announced
+    def _announce(self, batch: CommitBatch, committed: _Committed, *, is_alone: bool) -> None:
+        """Record a commit's changes in `batch` and in this store, and queue its notification if that is unsent."""
+        transaction, gaps, unsent_payload = committed
+        # The gaps come after the changes that notifications have already announced.
+        merge_changes(batch.external_changes, gaps)
+        # Nobody reports the changes of `commit_alone` to the event loop. If it changed existing runs, they are not
+        # marked as seen, so that the next scan of the journal delivers the changes.
         is_left_to_scan = is_alone and not all(run.is_new for run in transaction.altered)
         if not is_left_to_scan:
-            self._succeed(group, transaction)
-        if unsent is not None:
-            self._listener.send(unsent)
+            self._succeed(batch, transaction)
+        if unsent_payload is not None:
+            self._listener.send(unsent_payload)
 
     def _send(self, connection: Connection, transaction: PostgresTransaction) -> NotifyPayload | None:
-        """Commit, and notify other processes in the same round trip. Return the payload that is still unsent."""
+        """Commit, and notify other processes in the same round trip if that is urgent and possible.
+
+        Returns the payload that the listener must still send, or None if there is none.
+
+        Raises:
+            WrongAssumptionError: an assumption that saved a read was wrong, so nothing was written.
+        """
         if transaction.has_rows():
             transaction.write()
-        payload, last = (
+        payload, statement = (
             transaction.notify_payload(self.owned.worker_key),
             transaction.last_statement(is_synced=self._is_synced),
         )
         if (sending := self._sending) is not None:
             sending.set()
-        written: Result | None
-        if transaction.predicted is not None and last is not None:
-            written, is_notified = transaction.commit_predicted(last), False
-        # Behind a pooler, our own notifications could not be distinguished from those of others.
+        result: Result | None
+        if transaction.predicted is not None and statement is not None:
+            result, is_notified = transaction.commit_predicted(statement), False
+        # Behind a pooler, the listener could not recognize a notification from this connection as our own, so it sends
+        # the notification itself unless it is resting.
         elif payload is None or not payload.is_urgent or (connection.is_pooled and not self.is_resting):
-            written, is_notified = connection.commit(last)
+            result, is_notified = connection.commit(statement)
         else:
-            written, is_notified = self._commit_and_notify(connection, last, payload)
-        if written is not None and not written.rows:
+            result, is_notified = self._commit_and_notify(connection, statement, payload)
+        if result is not None and not result.rows:
             raise WrongAssumptionError()
         return None if is_notified else payload
 
     def _commit_and_notify(
-        self, connection: Connection, last: SqlStatement | None, payload: NotifyPayload
+        self, connection: Connection, statement: SqlStatement | None, payload: NotifyPayload
     ) -> tuple[Result | None, bool]:
-        earlier, is_notified = self._listener.take_unsent(), False
-        try:
-            if earlier is not None:
-                payload.add(earlier)
-            arguments = Binary([self._channel.encode(), texts([*payload.texts()])])
-            written, is_notified = connection.commit(last, SqlStatement(self._queries["ring"], arguments))
-        finally:
-            if earlier is not None and not is_notified:
-                self._listener.send(earlier)
-        return written, is_notified
+        """Commit, and send `payload` together with the listener's queued payload in the same round trip.
 
-    def _succeed(self, group: CommitBatch, transaction: PostgresTransaction) -> None:
-        group.complete(transaction, self)
+        Returns the result of `statement`, and whether the notification was sent.
+        """
+        queued_payload, is_notified = self._listener.take_unsent(), False
+        try:
+            if queued_payload is not None:
+                payload.add(queued_payload)
+            arguments = Binary([self._channel.encode(), texts([*payload.texts()])])
+            result, is_notified = connection.commit(statement, SqlStatement(self._queries["ring"], arguments))
+        finally:
+            if queued_payload is not None and not is_notified:
+                self._listener.send(queued_payload)
+        return result, is_notified
+
+    def _succeed(self, batch: CommitBatch, transaction: PostgresTransaction) -> None:
+        """Copy the changes of a committed transaction into `batch`, and update what this store knows about runs."""
+        batch.complete(transaction, self)
         self._had_rare_keys = transaction.had_rare_keys
-        for key, (state, events) in group.changes.items():
+        for key, (state, events) in batch.changes.items():
             if events:
                 self._newest_written = key, events[-1].number, events[-1].at
-            if events or key in group.external_changes:
+            if events or key in batch.external_changes:
                 self._remember(state)
-        if transaction.claimed and (found := transaction.last_found) is not None:
-            self._new_runs.learn(found)
+        if transaction.claimed and (last_ready_run := transaction.last_found) is not None:
+            self._new_runs.learn(last_ready_run)
         if transaction.has_deleted:
+            # The run with the newest seen event may be among the deleted ones, and would then look lost in a failover.
             self._newest_seen = 0, 0
 
     async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
-        """Return key and id of the run that a start joins, as the caller's connection sees the queue."""
+        """Return the key and id of the run that a start joins, as the caller's connection sees the queue.
+
+        Returns None if the limit is not reached or there is no run to join, so that a new run must be started.
+        """
         return await find_joined(query_on(connection, self.address.schema), start, quota, self.clock.now())
 
     async def start_within(self, connection: Any, start: Start) -> tuple[RunState, bool]:
-        """Store a run in the caller's transaction. Return its state, with False if its id already existed."""
+        """Store a run in the caller's transaction. Return its state, and False if a run with its id already existed."""
         query = query_on(connection, self.address.schema)
+        # The loop repeats only if another process has generated the same key.
         while True:
             now = self.clock.now()
             decision = decide(None, start._replace(key=self._keys.next(now, 0)), now)
@@ -383,38 +454,45 @@ class Store(Follower):
     # --------------------------------------------------------- other processes
 
     def beat(self, connection: Connection) -> None:
-        """Send a heartbeat, read the other workers', and close idle connections. Called on the listener's thread."""
+        """Send a heartbeat, read those of other workers, and close idle connections. Runs on the listener's thread."""
         revision = self.heartbeat.revision
         if not self.heartbeat.beat(connection, self.clock):
             self.worker_status_check.request()
         if self.heartbeat.revision != revision and self.owned.worker_key is not None:
             self.wake_readers()
-        used = sorted((one for one in self._readings if one is not self.loop_reader), key=attrgetter("used_at"))
-        for reader in used[:-1]:
+        readers_by_last_use = sorted(
+            (reader for reader in self._readings if reader is not self.loop_reader), key=attrgetter("used_at")
+        )
+        # The most recently used reader keeps its connection.
+        for reader in readers_by_last_use[:-1]:
             reader.release_if_idle()
         self._writers.close_spare()
 
     def _rest(self) -> None:
         """Keep only one connection, and the clock right. Called regularly on the listener's thread while it rests."""
         self._has_rested = True
-        new = self._newly_watched.copy()
+        # Copy first, so that a run that another thread begins to watch after the check stays in the set.
+        newly_watched = self._newly_watched.copy()
         if not self.change_filter.is_waiting():
-            self._newly_watched -= new
+            self._newly_watched -= newly_watched
         for reader in self._readings:
             reader.release_if_idle()
         self._writers.close_spare()
         if monotonic_s() - self.heartbeat.beaten_at > _RESTING_BEAT_S:
             self.on_idle_connection(self.beat)
             if self.on_idle_connection(self._is_behind):
-                self._newest_seen = 0, 0  # that run was deleted
+                self._newest_seen = 0, 0  # The server is the same, so the run was deleted and not lost in a failover.
 
-    def on_idle_connection(self, use: Callable[[Connection], T]) -> T | None:
-        """Call a function with the writer's connection. Return None if that is in use or lost."""
+    def on_idle_connection(self, function: Callable[[Connection], T]) -> T | None:
+        """Call `function` with an idle write connection, and return its result.
+
+        Returns None if all write connections are in use or lost, or if the function raises an error of psycopg.
+        """
         connection = self._writers.take_idle()
         if connection is not None:
             try:
                 with contextlib.suppress(psycopg.Error):  # the next commit or read reports it
-                    return use(connection)
+                    return function(connection)
             finally:
                 self._writers.give_back(connection)
         return None
@@ -432,7 +510,7 @@ class Store(Follower):
             self._listener.repeat(missed)
 
     def poll(self) -> dict[int, Change] | None:
-        """Return the changes of other processes; None while a commit is in progress."""
+        """Remove and return the queued changes of other processes, by run key; None while a commit is in progress."""
         self.check_usable()
         if not self.lock.acquire(blocking=False):
             return None
@@ -448,7 +526,7 @@ class Store(Follower):
     # ------------------------------------------------------------------ reading
 
     def open_reader(self, is_abandoned: Callable[[], bool]) -> PostgresReader:
-        """Open another read connection, for any thread. It is closed with the store."""
+        """Open another reader, which any thread may use. It is closed with the store. `is_abandoned` is ignored."""
         self.check_usable()
         return self._new_reader(self._failover.reconnect)
 
@@ -462,14 +540,21 @@ class Store(Follower):
         return False
 
     def backup(self, target: Path, now: int) -> None:
-        """Copy everything into a new file, as of one commit."""
+        """Copy the whole schema into a new file, from one consistent snapshot."""
         assert self._save is not None, "whoever makes a client of it gives it"
         self._save(self.address, target, now)
 
 
 @dataclass(slots=True)
 class _Try:
-    """One try at committing a batch. Once it `is_sent`, a lost connection leaves its outcome in doubt."""
+    """One try at committing a batch.
+
+    Attributes:
+        transaction: the transaction in which the operations run.
+        operations: the operations of the batch.
+        begun_at_s: when the try began, on the monotonic clock.
+        is_sent: whether the commit may have reached the server. From then on, a lost connection leaves it in doubt.
+    """
 
     transaction: PostgresTransaction
     operations: list[Operation]
@@ -479,12 +564,12 @@ class _Try:
 
 @dataclass(slots=True)
 class _Precautions:
-    """What the next try of a batch does differently, because of how earlier ones failed.
+    """What the next try of a batch does differently, because of how earlier tries failed.
 
     Attributes:
         may_assume: False once an assumption that saves a read has been wrong.
-        timeouts: the server's settings to override, because they may have ended a try.
-        doubtful: the tries that may be committed, and must then not be repeated.
+        timeouts: the server's timeout settings to override, because they may have ended a try.
+        doubtful: the tries that are in doubt. If one of them was committed, the batch must not be written again.
     """
 
     may_assume: bool = True
@@ -493,7 +578,13 @@ class _Precautions:
 
 
 class _Committed(NamedTuple):
-    """A committed transaction, the unseen changes that others made to its runs before it, and what to notify."""
+    """The result of a successful try.
+
+    Attributes:
+        transaction: the committed transaction.
+        gaps: by run key, the changes that other processes made before this commit and that this process had not seen.
+        unsent: the notification that has yet to be sent, if any.
+    """
 
     transaction: PostgresTransaction
     gaps: dict[int, Change]
@@ -501,7 +592,7 @@ class _Committed(NamedTuple):
 
 
 class _Outcome(NamedTuple):
-    """What an operation returned or raised in one try. The next try overwrites both in the operation."""
+    """What an operation returned or raised in one try. It is saved here, because the next try overwrites both."""
 
     operation: Operation
     result: Any
@@ -509,14 +600,14 @@ class _Outcome(NamedTuple):
 
 
 class _Sent:
-    """A transaction whose commit was sent and never acknowledged, with the results of its operations."""
+    """A transaction whose commit was sent but never acknowledged, with the results of its operations."""
 
     def __init__(self, transaction: PostgresTransaction, operations: list[Operation]) -> None:
         self.transaction = transaction
         self._outcomes = [_Outcome(operation, operation.result, operation.error) for operation in operations]
 
     def restored(self) -> PostgresTransaction:
-        """Restore the results of the operations, now that the transaction is known to be committed, and return it."""
+        """Put the saved results back into the operations, and return the transaction, which proved to be committed."""
         for operation, result, error in self._outcomes:
             operation.result, operation.error = result, error
         return self.transaction
