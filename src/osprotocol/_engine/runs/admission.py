@@ -1,10 +1,17 @@
-"""Admission under limits: a run with a limit waits in a queue, and starts when it has a slot.
+"""Admits the runs that have a concurrency or rate limit: each waits in a queue until it gets a slot.
 
-Slots are counted from the runs themselves, and filled in the commit that changes a queue; there is no counter to drift.
-A child run uses the slot of an ancestor in the same queue. It waits in a side queue, which shares only the rate.
+There is one *queue* for each limit and key, which is unrelated to the queues that workers serve. A run keeps its *slot*
+until it ends. Slots are counted from the rows of the runs, so there is no counter that could drift, and
+`overflow.admit_queued_runs` fills them at the end of each commit that changes a queue. A queued run that is *held*, for
+example by a pause or an open gate, is skipped and keeps its order.
 
-A rate is checked twice: when a run gets its slot, and when a worker claims it, which may be much later.
-The store calls a queue `line`, and a slot `place`.
+A child run whose ancestor is in the same queue uses that ancestor's slot, or the two would deadlock. Such a child waits
+in a *side queue*, which shares only the rate with its main queue.
+
+A rate is checked twice: when a run gets its slot, and when a worker claims the run, which may be much later.
+
+Columns, queries and lock names call a queue ``line`` and a slot ``place``. So `RunState.line` is a run's queue, and
+`RunState.placed_at` is when the run got its slot.
 """
 
 from __future__ import annotations
@@ -33,19 +40,21 @@ from osprotocol.workflow import Workflow
 SIDE = "+"
 """The suffix that turns the name of a queue into that of its side queue."""
 SETTING = "limit "
-"""With the name of a workflow appended, the key of the setting that holds its deployed limit."""
+"""The prefix of the setting that stores a workflow's deployed limit. The workflow's name follows."""
 _AT_ONCE = 200
-"""How many runs one commit admits from a queue. A timer that is due immediately admits the next ones."""
+"""The most runs that one commit admits from a queue. A timer that is due immediately admits the next batch."""
 _BLOCK = 256
-"""How many starts of a rate's period are read at once."""
+"""How many recent start times one query reads for a rate limit."""
 _SOURCE_CHARACTERS = 12
+"""The length of the digest that `source_of` returns."""
 
 
 class Deployed(NamedTuple):
-    """The limit that a workflow declares.
+    """The limit that a workflow declares in the deployed code. Workers store it in a setting for all processes.
 
     Attributes:
-        source: see `source_of`; None if the workflow has no limit.
+        source: the result of `source_of` for the limit; None if the workflow no longer has a limit.
+        quota: the numbers of the limit.
     """
 
     source: str | None = None
@@ -53,38 +62,49 @@ class Deployed(NamedTuple):
 
 
 def queue_of(workflow: Workflow[..., Any], data: bytes, limit: Limit) -> str:
-    """Return the name of a run's queue: the name of its limit, and its key."""
+    """Return the name of a run's queue, which is the JSON of the limit's name and key.
+
+    `data` is the JSON of the run's arguments, from which the key may be computed.
+    """
     return encode([limit.name or workflow.name, workflow._key_of(limit, data)])
 
 
 def main_queue(queue: str) -> str:
-    """Return the queue to which a side queue belongs; for any other queue, that queue."""
+    """Return the main queue of a side queue. The name of a main queue is returned unchanged."""
     return queue.removesuffix(SIDE)
 
 
 def source_of(workflow: Workflow[..., Any], limit: Limit) -> str:
-    """Return a digest of what assigns runs to queues. If it differs, a run's queue must be computed again."""
+    """Return a digest of what assigns runs to queues: the limit's name, and its key or key function.
+
+    A run stores the digest as its `RunState.limit_source`. If a deploy changes it, the run's queue must be computed
+    again.
+    """
     return digest(encode([limit.name, limit.key, workflow._key_code]).encode())[-_SOURCE_CHARACTERS:]
 
 
 def deployed_limit(rows: Rows, workflow: str) -> Deployed | None:
-    """Return the limit that workers have deployed for a workflow; None if it never had one."""
-    found = rows("find_setting", (SETTING + workflow,))
-    if not found:
+    """Return the limit that workers have deployed for a workflow; None if the workflow never had a limit."""
+    setting_rows = rows("find_setting", (SETTING + workflow,))
+    if not setting_rows:
         return None
-    stored = decode(scalar(found))
+    stored = decode(scalar(setting_rows))
     return Deployed(stored["source"], Quota(*stored["quota"]))
 
 
 class Quotas:
-    """Finds the quota that applies to a run: that of its own limit, or the one deployed for its workflow."""
+    """Looks up the quota of each run, and caches the deployed limits. Use an instance for one transaction or read."""
 
     def __init__(self, rows: Rows) -> None:
         self._rows = rows
         self._deployed_by_workflow: dict[str, Deployed | None] = {}
 
     def of(self, run: RunState | c.Start) -> Quota:
-        """Return the quota of a run or a start."""
+        """Return the quota that applies to a run, or to a start that is not stored yet.
+
+        A limit that was passed with the start keeps its numbers. A limit that the workflow declares follows the
+        deployed code.
+        """
         policy = parse_policy(run.policy)
         if run.limit_source in (None, OWN_LIMIT):
             return policy.quota
@@ -95,30 +115,41 @@ class Quotas:
 
 
 def rows_in(transaction: Transaction) -> Rows:
-    """Return a function that runs a transaction's queries, with the signature of `Reading.rows`."""
+    """Return a `Rows` function for a transaction, so that code that was written for a reader can query it."""
     return lambda query, arguments: transaction.rows(query, *arguments)
 
 
 def lock(transaction: Transaction, queue: str) -> None:
-    """Keep other processes from changing the slots of a queue until the transaction ends."""
+    """Keep other processes from changing the slots of a queue and its side queue until the transaction ends."""
+    # Workers of earlier releases take the same lock, so its name must not change.
     transaction.lock(f"line {main_queue(queue)}")
 
 
 def lock_all(transaction: Transaction, queues: Iterable[str]) -> list[str]:
-    """Lock queues in the order that all processes use. Return them in that order, without side queues."""
+    """Lock several queues, and return the sorted names of their main queues.
+
+    All processes lock queues in this order, so that their transactions do not deadlock.
+    """
     ordered = sorted(set(map(main_queue, queues)))
     transaction.lock(*(f"line {queue}" for queue in ordered))
     return ordered
 
 
 def prefetch(transaction: Transaction, queues: Sequence[str], quotas: Quotas) -> None:
-    """Read in one batch what `fill` will query for each of these locked queues."""
-    limits = {SETTING + one.state.workflow for queue in queues for one in transaction.dirty_runs_in_queues(queue)}
-    for name in (PAUSES, *limits):
+    """Read in a few round trips what `fill` will query for each of these locked queues.
+
+    This only fills the transaction's cache. A read that is missing here costs a round trip later, and changes no
+    result.
+    """
+    limit_settings = {
+        SETTING + dirty.state.workflow for queue in queues for dirty in transaction.dirty_runs_in_queues(queue)
+    }
+    for name in (PAUSES, *limit_settings):
         transaction.expect("find_setting", name)
     for queue in queues:
         transaction.expect("count_places", queue)
-    heads = (_head_of(transaction, one) for queue in queues for one in (queue, queue + SIDE))
+    heads = (_head_of(transaction, name) for queue in queues for name in (queue, queue + SIDE))
+    # Also load the first runs of each queue. How many `fill` needs is estimated from the number of changed runs there.
     if transaction.prefetch("next_in_line", heads):
         transaction.preload(
             key
@@ -128,46 +159,55 @@ def prefetch(transaction: Transaction, queues: Sequence[str], quotas: Quotas) ->
             ]
         )
     if lanes := paused_lanes(transaction):
-        unheld = ((*_head_of(transaction, queue), encode(lanes), transaction.now) for queue in queues)
-        transaction.prefetch("next_unheld_in_line", unheld)
-    rates = ((queue, quotas.of(one.state)) for queue in queues for one in transaction.dirty_runs_in_queues(queue)[:1])
+        unheld_searches = ((*_head_of(transaction, queue), encode(lanes), transaction.now) for queue in queues)
+        transaction.prefetch("next_unheld_in_line", unheld_searches)
+    rates = (
+        (queue, quotas.of(dirty.state)) for queue in queues for dirty in transaction.dirty_runs_in_queues(queue)[:1]
+    )
     _prefetch_starts(transaction, "starts_in_line", rates)
 
 
 def fill(transaction: Transaction, queue: str, quotas: Quotas) -> None:
-    """Admit the next runs of a locked queue to its free slots."""
-    taken: int | None = None  # counted only under a concurrency limit: a rate alone has unlimited slots
-    starts: dict[Quota, RecentStarts] = {}
+    """Admit the next runs of a locked queue and its side queue, for as long as the slots and the rate allow.
+
+    If the rate or the batch size stops the admission, the first run that still waits gets a timer, at which the queue
+    is filled again.
+    """
+    # Counted only when a run has a concurrency limit, because a rate alone allows any number of slots.
+    taken_slots: int | None = None
+    starts_by_quota: dict[Quota, RecentStarts] = {}
     main, side = _waiting(transaction, queue), _waiting(transaction, queue + SIDE)
 
     def while_slots_are_free() -> Iterator[RunState]:
         # `merge` pulls the next run only after the loop below has admitted the previous one.
-        nonlocal taken
+        nonlocal taken_slots
         for state in main:
-            runs = quotas.of(state).runs
-            if runs is not None:
-                taken = count_taken_slots(transaction, queue) if taken is None else taken
-                if taken >= runs:
+            max_slots = quotas.of(state).runs
+            if max_slots is not None:
+                taken_slots = count_taken_slots(transaction, queue) if taken_slots is None else taken_slots
+                if taken_slots >= max_slots:
                     return
             yield state
 
-    for number, state in enumerate(merge(while_slots_are_free(), side, key=queue_order)):
+    for admitted_count, state in enumerate(merge(while_slots_are_free(), side, key=queue_order)):
         quota = quotas.of(state)
-        until = transaction.now if number == _AT_ONCE else None
-        if until is None and quota.starts is not None:
-            if quota not in starts:
-                starts[quota] = RecentStarts(transaction, queue, quota)
-            if (oldest := starts[quota].nth(quota.starts)) is not None:
-                until = oldest + quota.per_ms * US_PER_MS
-        if until is not None:
-            if state.retry_at != until:
-                transaction.apply(state.key, c.WaitInLine(until))
+        wait_until = transaction.now if admitted_count == _AT_ONCE else None
+        if wait_until is None and quota.starts is not None:
+            if quota not in starts_by_quota:
+                starts_by_quota[quota] = RecentStarts(transaction, queue, quota)
+            # With a rate of N starts, the next run has to wait until the Nth most recent start has left the period.
+            if (oldest := starts_by_quota[quota].nth(quota.starts)) is not None:
+                wait_until = oldest + quota.per_ms * US_PER_MS
+        if wait_until is not None:
+            if state.retry_at != wait_until:
+                transaction.apply(state.key, c.WaitInLine(wait_until))
             return
         transaction.apply(state.key, c.TakePlace(quota))
-        if taken is not None:
-            taken += state.line == queue
-        for recent in starts.values():
-            recent.add_now()
+        if taken_slots is not None:
+            # A run from the side queue takes no slot.
+            taken_slots += state.line == queue
+        for recent_starts in starts_by_quota.values():
+            recent_starts.add_now()
 
 
 def _has_slot(state: RunState | None, queue: str) -> bool:
@@ -175,58 +215,84 @@ def _has_slot(state: RunState | None, queue: str) -> bool:
 
 
 def count_taken_slots(transaction: Transaction, queue: str) -> int:
-    """Return how many slots are taken, including the changes of this transaction."""
+    """Return how many slots of a queue are taken, including the changes of this transaction."""
     stored: int = scalar(transaction.rows("count_places", queue))
-    altered = transaction.dirty_runs_in_queues(queue)
-    return stored + sum(_has_slot(one.state, queue) - _has_slot(one.before, queue) for one in altered)
+    dirty_runs = transaction.dirty_runs_in_queues(queue)
+    return stored + sum(_has_slot(run.state, queue) - _has_slot(run.before, queue) for run in dirty_runs)
 
 
 def rounded_up(rows: int) -> int:
-    """Return a higher number of rows that seldom changes, so that the operations of a batch ask the same query."""
+    """Return the smallest power of two that is above `rows`, and at least 8.
+
+    The result is used in the row limits of queries. It seldom changes while a batch of operations commits, so the
+    operations make identical queries, and share one cached result.
+    """
     return 8 << (rows // 8).bit_length()
 
 
 def _head_of(transaction: Transaction, queue: str) -> tuple[str, int]:
-    """Return the arguments of ``next_in_line``."""
+    """Return the arguments of the query ``next_in_line``: the queue, and how many runs to read from its front.
+
+    The number leaves room for the runs that this transaction has changed, whose stored rows are out of date.
+    """
     return queue, _AT_ONCE + rounded_up(len(transaction.dirty_runs_in_queues(queue)))
 
 
 def may_take_slot(transaction: Transaction, state: RunState) -> bool:
-    """Return whether nothing holds a queued run. One that could not begin would only keep the slot from others."""
+    """Return whether nothing holds a queued run. A held run could not begin, and would only block the slot."""
     return hold_on(state, transaction.now, is_queue_paused=paused_runs(transaction).skips(transaction, state)) is None
 
 
 def _waiting(transaction: Transaction, queue: str) -> Iterator[RunState]:
-    """Return the runs that wait in a queue and may take a slot, in admission order."""
-    altered = {one.state.key: one.state for one in transaction.dirty_runs_in_queues(queue)}
-    joined = (one for one in altered.values() if one.line == queue and is_queued(one))
-    ready = filter(partial(may_take_slot, transaction), sorted(joined, key=queue_order))
-    return merge(_stored(transaction, _head_of(transaction, queue), set(altered)), ready, key=queue_order)
+    """Return an iterator over the runs that wait in a queue and may take a slot, in the order of admission.
+
+    The runs that this transaction has changed are merged with the stored runs.
+    """
+    changed_by_key = {dirty.state.key: dirty.state for dirty in transaction.dirty_runs_in_queues(queue)}
+    queued = (state for state in changed_by_key.values() if state.line == queue and is_queued(state))
+    ready = filter(partial(may_take_slot, transaction), sorted(queued, key=queue_order))
+    return merge(_stored(transaction, _head_of(transaction, queue), set(changed_by_key)), ready, key=queue_order)
 
 
 def _stored(transaction: Transaction, head: tuple[str, int], seen: set[int]) -> Iterator[RunState]:
-    """Yield the stored runs at the head of a queue that may take a slot. The database skips a backlog that is held."""
+    """Yield the stored runs at the front of a queue that may take a slot.
+
+    The first query is the cheap one. Once it returns a held run, a second query lets the database skip held runs, so
+    that a large paused backlog is not loaded. That query is repeated whenever another paused *lane* turns up, which is
+    a workflow with the worker queue that its start chose.
+
+    Args:
+        transaction: holds the lock of the queue.
+        head: the result of `_head_of`.
+        seen: the keys of the runs to leave out. Each run that is read is added.
+    """
     transaction.expect("next_in_line", *head)
-    keys, skipped = transaction.keys("next_in_line", *head), None
+    keys, skipped_lanes = transaction.keys("next_in_line", *head), None
     while True:
         for state in _states(transaction, [key for key in keys if key not in seen]):
             seen.add(state.key)
             if may_take_slot(transaction, state):
                 yield state
-            elif skipped != (lanes := paused_lanes(transaction)):
-                keys, skipped = transaction.keys("next_unheld_in_line", *head, encode(lanes), transaction.now), lanes
+            elif skipped_lanes != (lanes := paused_lanes(transaction)):
+                keys, skipped_lanes = (
+                    transaction.keys("next_unheld_in_line", *head, encode(lanes), transaction.now),
+                    lanes,
+                )
                 break
         else:
             return
 
 
 def _states(transaction: Transaction, keys: list[int]) -> Iterator[RunState]:
-    """Yield the states of runs, read in growing batches: if all slots are taken, only one is read."""
-    first = 0
-    while batch := keys[first : 4 * first + 1]:
+    """Yield the states of runs, loaded in batches of 1, 4, 16 and so on.
+
+    The caller usually stops early. If all slots are taken, only one run is loaded.
+    """
+    offset = 0
+    while batch := keys[offset : 4 * offset + 1]:
         transaction.preload(batch)
         yield from map(transaction.state, batch)
-        first += len(batch)
+        offset += len(batch)
 
 
 def queue_order(state: RunState) -> tuple[int, int]:
@@ -235,37 +301,50 @@ def queue_order(state: RunState) -> tuple[int, int]:
 
 
 class RecentStarts:
-    """When the runs of a locked queue were admitted in the current period of a rate, including in this transaction."""
+    """The times at which the runs of a locked queue were admitted during the current period of a rate.
+
+    It covers the side queue too, and corrects the stored times by the changes that the transaction has made so far.
+    """
 
     def __init__(self, transaction: Transaction, queue: str, quota: Quota) -> None:
         self._transaction, self._queue, self._quota = transaction, queue, quota
         queues, since = (queue, queue + SIDE), _period_start(transaction, quota)
 
+        # For a run without a slot in these queues this returns `since`, which counts as outside the period.
         def start_of(state: RunState | None) -> int:
             return since if state is None or state.line not in queues or state.placed_at is None else state.placed_at
 
-        moves = [(start_of(one.before), start_of(one.state)) for one in transaction.dirty_runs_in_queues(*queues)]
-        self._removed = sorted((old for old, new in moves if since < old != new), reverse=True)
-        self._added = sorted(new for old, new in moves if since < new != old)
+        changes = [(start_of(run.before), start_of(run.state)) for run in transaction.dirty_runs_in_queues(*queues)]
+        # The stored times that no longer count, newest first, and the times that are not stored yet, oldest first.
+        self._removed = sorted((old for old, new in changes if since < old != new), reverse=True)
+        self._added = sorted(new for old, new in changes if since < new != old)
 
     def add_now(self) -> None:
         """Count another run as admitted now."""
         self._added.append(self._transaction.now)
 
     def nth(self, rank: int) -> int | None:
-        """Return the start with a rank, where 1 is the newest; None if there are fewer. This commit's are newest."""
+        """Return the time of the `rank`-th most recent start, counted from 1; None if the period has fewer starts.
+
+        The starts of this transaction count as the most recent.
+        """
         if rank <= len(self._added):
             return self._added[-rank]
         rank -= len(self._added)
-        stored = partial(_stored_start, self._transaction, "starts_in_line", self._queue, self._quota)
-        for removed in self._removed:
-            at = stored(rank)
-            rank += at is not None and removed >= at
-        return stored(rank)
+        stored_start = partial(_stored_start, self._transaction, "starts_in_line", self._queue, self._quota)
+        # The database still has the removed starts, so skip one more row for each that is at or before this rank.
+        for removed_at in self._removed:
+            started_at = stored_start(rank)
+            rank += started_at is not None and removed_at >= started_at
+        return stored_start(rank)
 
 
 def _stored_start(transaction: Transaction, query: str, queue: str, quota: Quota, rank: int) -> int | None:
-    """Return the stored start with a rank in the current period. The database skips newer ones, once per commit."""
+    """Return the time of the `rank`-th most recent stored start in the period; None if there are fewer.
+
+    `query` is ``starts_in_line`` for all admitted runs, or ``begun_in_line`` for those that a worker has begun. Only
+    the block that contains the rank is read, once per commit.
+    """
     block = _block_of(transaction, queue, quota, rank)
     if (query, block) not in transaction.stored_starts:
         transaction.stored_starts[query, block] = transaction.keys(query, *block)
@@ -274,11 +353,12 @@ def _stored_start(transaction: Transaction, query: str, queue: str, quota: Quota
 
 
 def _block_of(transaction: Transaction, queue: str, quota: Quota, rank: int) -> tuple[object, ...]:
-    """Return the query arguments for the block of starts that contains a rank."""
+    """Return the query arguments for the block of starts that contains a rank. The last two are limit and offset."""
     return queue, queue + SIDE, _period_start(transaction, quota), _BLOCK, (rank - 1) // _BLOCK * _BLOCK
 
 
 def _prefetch_starts(transaction: Transaction, query: str, rates: Iterable[tuple[str, Quota]]) -> None:
+    """Prefetch, for each queue whose quota has a rate, the block of starts that shows whether the rate is exhausted."""
     blocks = (_block_of(transaction, queue, quota, quota.starts) for queue, quota in rates if quota.starts is not None)
     transaction.prefetch(query, blocks)
 
@@ -292,7 +372,7 @@ def prefetch_for_claims(transaction: Transaction, states: Iterable[RunState]) ->
     rates = []
     for state in states:
         if state.line is not None:
-            with suppress(CorruptDatabaseError):  # its claim quarantines the run
+            with suppress(CorruptDatabaseError):  # the claim will quarantine a damaged run
                 if is_rate_limited(state):
                     rates.append((main_queue(state.line), parse_policy(state.policy).quota))
     if rates:
@@ -301,15 +381,19 @@ def prefetch_for_claims(transaction: Transaction, states: Iterable[RunState]) ->
 
 
 def is_rate_limited(state: RunState) -> bool:
-    """Return whether a claim would start a run that was admitted under a rate. A cancelling run never waits."""
+    """Return whether the next claim would begin a run that was admitted under a rate limit.
+
+    The result is False for a run that is being cancelled, because a cancel never waits for the rate.
+    """
     is_about_to_start = state.ready_at is not None and state.started_at is None and state.cancel == "none"
     return is_about_to_start and state.placed_at is not None and parse_policy(state.policy).quota.starts is not None
 
 
 def requeue_if_over_rate(transaction: Transaction, key: int) -> bool:
-    """Queue a run again before it starts, if its rate is exhausted. Return whether it was queued.
+    """Send a run that is about to begin back to its queue if its rate is exhausted. Return whether it was.
 
-    Only runs that have started count here, so one that has a slot and is never claimed delays no other.
+    Without this second check, runs that got their slots while no worker was free would all begin at once. Only the runs
+    that have begun count here, so a run that has a slot and is never claimed delays no other.
     """
     state = transaction.state(key)
     if state.line is None or not is_rate_limited(state):
@@ -318,24 +402,31 @@ def requeue_if_over_rate(transaction: Transaction, key: int) -> bool:
     assert quota.starts is not None, "is_rated has checked it"
     queues = queue, queue + SIDE
     lock(transaction, queue)
-    started = sum(
-        one.state.line in queues and _has_just_started(one) for one in transaction.dirty_runs_in_queues(*queues)
+    just_started = sum(
+        run.state.line in queues and _has_just_started(run) for run in transaction.dirty_runs_in_queues(*queues)
     )
-    remaining = quota.starts - started
-    oldest = _stored_start(transaction, "begun_in_line", queue, quota, remaining) if remaining > 0 else transaction.now
-    if oldest is None:
+    remaining = quota.starts - just_started
+    # If this commit alone has used up the rate, the run waits for a whole period.
+    oldest_start_at = (
+        _stored_start(transaction, "begun_in_line", queue, quota, remaining) if remaining > 0 else transaction.now
+    )
+    if oldest_start_at is None:
         return False
-    transaction.apply(key, c.WaitInLine(oldest + quota.per_ms * US_PER_MS))
+    transaction.apply(key, c.WaitInLine(oldest_start_at + quota.per_ms * US_PER_MS))
     transaction.keep()
     return True
 
 
 def _has_just_started(run: DirtyRun) -> bool:
+    """Return whether this transaction has made the first claim of a run."""
     return run.state.started_at is not None and (run.before is None or run.before.started_at is None)
 
 
 def remember_starts(transaction: Transaction, states: Iterable[RunState], quotas: Quotas) -> None:
-    """Keep the starts of runs that are being deleted for as long as they count against a rate."""
+    """Store the start times of runs that are being deleted, for as long as those count against a rate.
+
+    Starts are otherwise counted from the rows of the runs, so a deletion would let further runs exceed the rate.
+    """
     starts = [
         (main_queue(state.line), state.placed_at, state.placed_at + quotas.of(state).per_ms * US_PER_MS)
         for state in states
@@ -347,7 +438,11 @@ def remember_starts(transaction: Transaction, states: Iterable[RunState], quotas
 
 
 def queue_of_child(transaction: Transaction, queue: str | None, parent: int | None) -> str | None:
-    """Return the queue of a child run: the side queue if an ancestor has a slot, or the two would deadlock."""
+    """Return the queue for a child run whose limit names `queue`; None if the child has no limit.
+
+    If an unfinished ancestor is in the same queue, the result is the side queue. The child would otherwise wait for a
+    slot that its ancestor keeps until the child has ended. `parent` is the key of the child's parent.
+    """
     while queue is not None and parent is not None:
         state = transaction.state(parent)
         if state.line == queue and not state.is_final:
@@ -357,5 +452,5 @@ def queue_of_child(transaction: Transaction, queue: str | None, parent: int | No
 
 
 def is_queued(state: RunState) -> bool:
-    """Return whether a run is due, and waits for its limit."""
+    """Return whether a run is waiting for a slot. A delayed start that is not due yet does not count."""
     return state.line is not None and state.placed_at is None and not state.is_final and state.wake_at is None

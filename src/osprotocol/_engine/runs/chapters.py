@@ -1,4 +1,10 @@
-"""Chapters in the store: ends one, prunes earlier ones, and retries or forks a run that is in a later one."""
+"""Stores the change from one chapter of a run to the next, and carries a chapter into a retry or fork.
+
+With `ctx.continue_with`, a long-lived run begins again with new input, like Temporal's continue-as-new. Each such
+stretch of its journal is a *chapter*, and replay reads only the current one. So that the run does not grow without
+bound, a new chapter also deletes the oldest events, with the requests, messages and large values that only they needed.
+`RunState.chapter` is the number of the event with which the current chapter began.
+"""
 
 from __future__ import annotations
 
@@ -26,15 +32,26 @@ _AT_ONCE = 1_000
 def begin_next(
     transaction: Transaction, key: int, epoch: int, chapter: int, input: str, unread: Collection[str]
 ) -> Decision:
-    """End the current chapter of a run and begin the next. The requests at the `unread` positions carry over."""
-    previous = transaction.state(key).chapter
+    """End the current chapter of a run and begin the next. Return the decision of `ContinueWith`.
+
+    Args:
+        transaction: the commit.
+        key: the key of the run.
+        epoch: the epoch of the worker's claim.
+        chapter: the number of the new chapter, counted from 1.
+        input: the JSON of the new chapter's arguments.
+        unread: the positions of the requests whose answers the code has not seen. They carry over to the new chapter.
+    """
+    previous_start = transaction.state(key).chapter
     openings = _opening_events(transaction, key, unread)
     request_ids = [str(decode(event.value)["requestId"]) for event in openings]
     decision = transaction.apply(key, c.ContinueWith(epoch, chapter, input, tuple(request_ids)))
     for event, request_id in zip(openings, request_ids, strict=True):
         transaction.apply(key, c.CarryOver(request_id, event.digest or ""))
-    transaction.execute("settle_messages", key)  # so the next wait at the same position does not receive them
-    _prune_earlier(transaction, decision.state, previous)
+    # The new chapter uses the same positions again. Detach the received messages from theirs, so that no wait gets one
+    # a second time.
+    transaction.execute("settle_messages", key)
+    _prune_earlier(transaction, decision.state, previous_start)
     return decision
 
 
@@ -46,56 +63,69 @@ def _opening_events(transaction: Transaction, key: int, positions: Collection[st
     return [openings[position] for position in positions if position in openings]
 
 
-def _prune_earlier(transaction: Transaction, state: RunState, previous: int) -> None:
+def _prune_earlier(transaction: Transaction, state: RunState, previous_start: int) -> None:
     """Delete the events that have fallen out of the retained range since the previous chapter began.
 
-    The first event stays: it has the run's input.
+    `previous_start` is the number of that chapter's first event. The run's first event always stays, because it has the
+    original input.
     """
-    first = _retained_from(previous)
-    last = _retained_from(state.chapter)
-    if first == last:
+    delete_from = _retained_from(previous_start)
+    delete_before = _retained_from(state.chapter)
+    if delete_from == delete_before:
         return
     key = state.key
-    if has_unread_events(transaction, key, active_consumers(transaction), last):
-        return  # a webhook is that far behind: they are kept as long as the run
-    republished = _republish_state(transaction, key, last)
-    transaction.execute("forget_events", key, max(first, 2), last)
-    transaction.execute("forget_requests", key, len(state.id) + 2, last)
+    if has_unread_events(transaction, key, active_consumers(transaction), delete_before):
+        # A webhook has yet to read these events. No later chapter deletes this range, so they stay as long as the run.
+        return
+    republished = _republish_state(transaction, key, delete_before)
+    transaction.execute("forget_events", key, max(delete_from, 2), delete_before)
+    # A request's id is the run's id, a hyphen and an event number. The query reads that number from this offset,
+    # counted from 1.
+    transaction.execute("forget_requests", key, len(state.id) + 2, delete_before)
     _forget_read_messages(transaction, state)
     _release_unused_values(transaction, key, republished)
 
 
-def _retained_from(chapter: int) -> int:
-    """Return where the retained events begin, for a chapter that begins at this event."""
-    return max(0, chapter - limits.EARLIER_EVENTS_PER_RUN) // _AT_ONCE * _AT_ONCE
+def _retained_from(chapter_start: int) -> int:
+    """Return the number of the oldest event to retain, for a chapter whose first event is `chapter_start`.
+
+    The number is rounded down to a multiple of `_AT_ONCE`, so most new chapters delete nothing.
+    """
+    return max(0, chapter_start - limits.EARLIER_EVENTS_PER_RUN) // _AT_ONCE * _AT_ONCE
 
 
 def _republish_state(transaction: Transaction, key: int, retained_from: int) -> list[Event]:
-    """Record published state again, so that it outlasts the pruned events that published it. Return those events."""
+    """Publish again each state whose newest event is about to be deleted. Return those old events.
+
+    A state that this transaction has already published anew is left out.
+    """
     unstored = [event for run in transaction.altered if run.state.key == key for event in run.events]
-    renewed = {event.name for event in unstored if event.type == PUBLISHED}
+    renewed_names = {event.name for event in unstored if event.type == PUBLISHED}
     published = published_events(transaction.rows, key)
-    pruned = [event for event in published if event.number < retained_from and event.name not in renewed]
+    pruned = [event for event in published if event.number < retained_from and event.name not in renewed_names]
     for event in pruned:
         transaction.apply(key, c.Note(PUBLISHED, event.value, name=event.name))
     return pruned
 
 
 def _forget_read_messages(transaction: Transaction, state: RunState) -> None:
-    own = f'%,"{state.root_of_keys}"]'
-    if transaction.try_execute("forget_read_messages", state.key, transaction.now - KEPT_US, own):
+    """Delete the messages to this run that earlier chapters have received, once they are older than `KEPT_US`."""
+    # A topic is the JSON of a message's name and key. This LIKE pattern matches the topics whose key addresses this
+    # run.
+    own_topics_pattern = f'%,"{state.root_of_keys}"]'
+    if transaction.try_execute("forget_read_messages", state.key, transaction.now - KEPT_US, own_topics_pattern):
         transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
     transaction.execute("forget_taken", state.key)
 
 
 def _release_unused_values(transaction: Transaction, key: int, unstored: list[Event]) -> None:
-    """Release the large values and files that neither a run's stored records nor its `unstored` events refer to."""
-    held = {digest for (digest,) in transaction.rows("uses_of", key)}
-    if not held:
+    """Release the large values and files that neither a run's stored records nor the `unstored` events use."""
+    held_digests = {digest for (digest,) in transaction.rows("uses_of", key)}
+    if not held_digests:
         return
     texts = [text for (text,) in transaction.rows("large_texts", key)]
     texts += [event.value or "" for event in unstored]
-    unused = held - {found.digest for found in map(large_value_in, texts) if found}
+    unused = held_digests - {value.digest for value in map(large_value_in, texts) if value}
     unused = unused.difference(*(digests_in(text) for (text,) in transaction.rows("payloads_with_files", key)))
     for digest in unused:
         transaction.execute("delete_use", key, digest)
@@ -106,7 +136,7 @@ def first_input(transaction: Transaction, key: int, events: list[Event]) -> str 
     """Return the JSON of a run's original input. `events` are those of its current chapter.
 
     Raises:
-        CorruptDatabaseError: the record is missing.
+        CorruptDatabaseError: the run's first event is missing.
     """
     if events[0].type != CONTINUED:
         return events[0].value
@@ -118,9 +148,10 @@ def first_input(transaction: Transaction, key: int, events: list[Event]) -> str 
 
 
 def origin_fields(state: RunState, *, repeats: bool) -> dict[str, str]:
-    """Return the origin fields for a retry or fork of a run in a later chapter: the roots of its ids and keys.
+    """Return the fields that a retry or fork adds to its `RunState.origin` if its source is in a later chapter.
 
-    A run that repeats the source's work gets its own idempotency keys for its steps.
+    ``chapter`` is the seed of the chapter's random values, and ``steps`` is the prefix of its idempotency keys. A run
+    that `repeats` the source's work on purpose gets no ``steps``, and so has idempotency keys of its own.
     """
     if state.root_of_chapter is None:
         return {}
@@ -128,9 +159,21 @@ def origin_fields(state: RunState, *, repeats: bool) -> dict[str, str]:
 
 
 def continue_in_chapter(transaction: Transaction, key: int, source: int, events: list[Event]) -> None:
-    """Start a new run in the chapter of its source, whose `events` are given, with the state that it began with."""
+    """Make a retry or fork begin in the current chapter of its source. Do nothing for a first chapter.
+
+    The new run gets the chapter's first event, which has its input, and the state that was published when the chapter
+    was first claimed.
+
+    Args:
+        transaction: the commit that creates the new run.
+        key: the key of the new run.
+        source: the key of the source run.
+        events: the events of the source's current chapter.
+    """
     first = events[0]
     if first.type == CONTINUED:
-        claimed = next((event.number for event in events if event.type == "run.claimed"), events[-1].number)
-        kept = (first, *published_events(transaction.rows, source, claimed))
-        transaction.apply(key, c.TakeOver(tuple(c.Entry(one.type, None, one.name, value=one.value) for one in kept)))
+        first_claim_number = next((event.number for event in events if event.type == "run.claimed"), events[-1].number)
+        copied = (first, *published_events(transaction.rows, source, first_claim_number))
+        transaction.apply(
+            key, c.TakeOver(tuple(c.Entry(event.type, None, event.name, value=event.value) for event in copied))
+        )

@@ -1,4 +1,8 @@
-"""Reports a cleanup that did not finish, in the commit that ends its run."""
+"""Reports the cancelled runs whose cleanup did not finish, in the commit that ends them.
+
+A run's *cleanup* is the code that it executes after a cancel, such as its ``finally`` blocks. If the cleanup fails or
+runs out of time, a person has to complete it by hand, and so must learn of it.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,10 @@ from osprotocol._store.transaction import Transaction
 
 
 def report_unfinished(transaction: Transaction, runs: Sequence[RunState]) -> list[None]:
-    """Count an incident and log an error for each of these runs. The result is that of a `Grouped` function."""
+    """Count an incident and log an error for each of these runs, whose cleanups did not finish.
+
+    Returns a None for each run, because a `Grouped` function must return one result per item.
+    """
     now = transaction.now
     add_tallies(transaction, [Tally("cleanup", run.workflow, now, now, reason=f"see run {run.id}") for run in runs])
     for run in runs:

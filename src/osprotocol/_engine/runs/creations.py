@@ -1,4 +1,8 @@
-"""Tells the pytest plugin which runs and schedules the clients of this process create. Nothing else listens."""
+"""Notifies the pytest plugin of the runs and schedules that the clients of this process create.
+
+The plugin sets `listener` (see `testing/_seeds.py`) to learn what a fixture has created. Nothing else listens, so
+outside of tests these functions do nothing.
+"""
 
 from __future__ import annotations
 
@@ -10,20 +14,23 @@ from osprotocol._lifecycle.commands import Start
 from osprotocol._store.writer import Writer
 
 CreationKind = Literal["run", "run with key", "schedule"]
+"""What is created. A ``run with key`` has an idempotency key, so its start may return a run that exists already."""
 
 listener: Callable[[Writer, CreationKind, str], None] | None = None
-"""Called before a creation, which may still fail, with the engine's writer and the run's id or the schedule's name."""
+"""Called with the engine's writer, the kind, and the run's id or the schedule's name. The call precedes the creation,
+which may still fail."""
 
 
 def report(writer: Writer, kind: CreationKind, name: str) -> None:
-    """Tell the listener of a creation, if there is one."""
+    """Notify the listener of a creation, if a listener is set. `name` is the run's id or the schedule's name."""
     if (listen := listener) is not None:
         listen(writer, kind, name)
 
 
 def report_start(writer: Writer, start: Start) -> None:
-    """Tell the listener of a start, with the id that its run will have."""
-    if listener is None or start.started_in is not None:  # such a run belongs to the one that starts it
+    """Notify the listener of a start, with the id that its run will have."""
+    # A run that another run starts belongs to that run, and is not reported.
+    if listener is None or start.started_in is not None:
         return
     if start.idempotency_key is None:
         report(writer, "run", start.id)

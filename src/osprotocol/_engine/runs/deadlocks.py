@@ -1,8 +1,15 @@
-"""Deadlocks: runs that hold the slots of a limit while they wait for runs that can get no slot.
+"""Finds deadlocks: runs that hold the slots of a limit while they wait for runs that can get no slot.
 
-A queued run or step waits for the runs that hold the slots of its queue, and a parent waits for its children. A step
-with a slot waits for the run that its worker has stored; see `_engine/worker/awaiting_slots.py`. A run is deadlocked if
-nothing that it waits for, directly or through others, can progress. This is derived on each read.
+For example, a run holds the only slot of limit A and awaits a child run under limit B, while the holder of B's only
+slot awaits a child run under A. Nothing is stored about a deadlock. Each read derives it, so that views and incidents
+can report it.
+
+The search follows three kinds of waits. A queued run or step waits for the runs that hold the slots of its limit's
+queue. A parent waits for its children. A step that holds a slot waits for the run that its worker has stored for it;
+see `_engine/worker/awaiting_slots.py`. A run is deadlocked if nothing that it waits for, directly or indirectly, can
+make progress. Anything that may end a wait, such as a timer or a person, counts as progress.
+
+Columns, queries and messages call a limit's queue ``line`` and a slot ``place``.
 """
 
 from __future__ import annotations
@@ -21,15 +28,22 @@ from osprotocol._store.queries import ALL_ROWS
 from osprotocol._values.json import decode
 
 _MAX_NAMED = 5
+"""How many runs, and how many limits, the description of a deadlock names."""
 DEADLOCK_REMEDY = "cancel one of them, or raise the limit"
 _STEP_REMEDY = "wait in a @workflow with 'await ctx.run(...)' instead, or give the awaited step another limit"
 _NAMED_RUNS = re.compile(r"\Adeadlock on .*: runs (.+?)(?: and \d+ more)? hold places", re.DOTALL)
+"""Extracts the run ids from a text of `explain_cycle`, and so has to match its wording."""
 WITHOUT_NAMES = "deadlock with runs of another workflow; cancel one of the runs, or raise the limit"
-"""Replaces the text of `describe_cycle` for a person who may not see all the runs."""
+"""Replaces the text of `describe_cycle` for a person who is not allowed to see all the runs that it names."""
 
 
 class Holder(NamedTuple):
-    """A run that holds a slot in a cycle, and the name of that limit. With a `step`, it is the slot of that step."""
+    """A run that holds a slot in a deadlock.
+
+    Attributes:
+        limit: the name of the slot's limit.
+        step: the name of the step that holds the slot; None if the run itself holds it.
+    """
 
     run_id: str
     workflow: str
@@ -38,9 +52,9 @@ class Holder(NamedTuple):
 
 
 def blocking_cycle(reader: Reader, state: RunState, *, holds_step_slot: bool = False) -> tuple[Holder, ...]:
-    """Return the cycle that keeps a run from ever continuing; empty if there is none.
+    """Return the slot holders of the deadlock that keeps a run from continuing; empty if there is no deadlock.
 
-    The row of a run does not show that it `holds_step_slot`, so its worker says it.
+    A run's row does not show that one of its steps holds a slot, so its worker passes `holds_step_slot`.
     """
     may_wait = admission.is_queued(state) or state.children_moving or state.format >= STEP_LIMITS
     if not (may_wait or holds_step_slot):
@@ -49,7 +63,10 @@ def blocking_cycle(reader: Reader, state: RunState, *, holds_step_slot: bool = F
 
 
 def may_be_blocked(reader: Reader, run: RunState) -> bool:
-    """Return whether a run waits only for slots or child runs, whatever their holders or those children do."""
+    """Return whether a run waits for nothing but slots or child runs, and so could be part of a deadlock.
+
+    Unlike `blocking_cycle`, this does not check whether the holders of those slots, or the children, can make progress.
+    """
     if admission.is_queued(run):
         return True
     if run.executing or not _is_idle(run):
@@ -59,27 +76,35 @@ def may_be_blocked(reader: Reader, run: RunState) -> bool:
 
 
 def _is_idle(run: RunState) -> bool:
-    """Return whether no timer, person or cancel can resume the code, as far as the run's row shows."""
+    """Return whether no timer, person or cancel can resume a run's code, as far as the run's row shows.
+
+    An executing run can be idle in this sense, because its steps may only be waiting for other runs.
+    """
     has_no_timer = run.executing or (not run.wake and run.wake_at is None and run.retry_at is None)
     return has_no_timer and not run.open_requests and run.cancel == "none" and not run.is_final
 
 
 class _Search:
-    """Follows the waits from one run.
+    """One search through everything that a run waits for, directly or indirectly.
 
     Args:
-        involves_steps: whether a step's limit has been met. Only then does it read the slots of executing runs.
+        reader: the snapshot to read.
+        involves_steps: whether the limit of a step is known to be involved. The search also sets this when it meets a
+            waiting step. Only from then on does it read the slots of executing runs.
     """
 
     def __init__(self, reader: Reader, *, involves_steps: bool) -> None:
         self._reader, self._involves_steps = reader, involves_steps
         self._quotas = admission.Quotas(reader.rows_for_display)
         self._runs: dict[int, RunState] = {}
+        """The runs that were visited, by key."""
         self._first_wait: dict[int, int] = {}
+        """For the key of each visited run, the key of the first run that it waits for."""
         self._step_slots_by_line: dict[str, list[_StepSlot]] = {}
+        """The slots of each step queue that was found to be blocked, by the name of the queue."""
 
     def cycle_from(self, state: RunState) -> tuple[Holder, ...]:
-        """Return the holders in the cycle that a run waits for; none if anything that it waits for can progress."""
+        """Return the slot holders of the deadlock that blocks a run; empty if anything it waits for can progress."""
         pending, seen = [state.key], {state.key}
         while pending:
             key = pending.pop()
@@ -90,19 +115,22 @@ class _Search:
             self._runs[key], self._first_wait[key] = run, awaited[0]
             pending += [other for other in awaited if other not in seen]
             seen.update(awaited)
+        # This check reads ancestors and journals, so it is made only once everything else points to a deadlock.
         if any(map(self._has_unseen_timer, self._runs.values())):
             return ()
         return (*self._run_holders(state.key), *self._step_holders())
 
     def _has_unseen_timer(self, run: RunState) -> bool:
-        """Return whether a sleep or a timeout, which `_is_idle` does not see, ends the wait of a run."""
+        """Return whether a sleep or a timeout that `_is_idle` cannot see will end the wait of a run."""
         if self._involves_steps and any(map(timeout_at, (run, *ancestors(run, self._reader.load)))):
             return True
         # The row of a run that is still in a worker's memory does not show that it sleeps.
         return bool(run.executing and self._reader.rows("unfinished_sleep", (run.key, run.chapter)))
 
     def _run_holders(self, key: int) -> list[Holder]:
+        """Return the runs that hold the slots of run limits in the cycle that is reached from the run `key`."""
         path: dict[int, None] = {}
+        # Every visited run waits for another, so following the first waits must lead into a cycle.
         while key not in path:
             path[key] = None
             key = self._first_wait[key]
@@ -111,11 +139,12 @@ class _Search:
         return [Holder(run.id, run.workflow, decode(run.line)[0]) for run in map(self._runs.__getitem__, holders)]
 
     def _step_holders(self) -> list[Holder]:
+        """Return a holder for each slot of the blocked step queues that the search has met."""
         slots = sorted({slot for slots in self._step_slots_by_line.values() for slot in slots})
         return [Holder(self._runs[run].id, self._runs[run].workflow, limit, step) for run, limit, step in slots]
 
     def _awaited_by(self, run: RunState) -> list[int]:
-        """Return the runs of which one must progress before this one can; empty if it depends on none."""
+        """Return the keys of the runs of which one must progress before `run` can; empty if it depends on none."""
         if admission.is_queued(run):
             return self._holders_of_run_limit(run)
         by_steps = self._awaited_by_steps(run) if _is_idle(run) else None
@@ -125,60 +154,79 @@ class _Search:
         return [*sorted(key for (key,) in children), *by_steps]
 
     def _holders_of_run_limit(self, run: RunState) -> list[int]:
+        """Return the keys of the runs that hold all slots of a queued run's limit; empty if they do not block it."""
+        # A run in a side queue uses its ancestor's slot, and waits only for the rate.
         if run.line is None or run.line.endswith(admission.SIDE):
             return []
-        slots = self._quotas.of(run).runs
-        if slots is None or self._has_working_holder(run.line):
+        max_slots = self._quotas.of(run).runs
+        if max_slots is None or self._has_working_holder(run.line):
             return []
         holders = [key for key, _ in self._reader.rows_for_display("places", (run.line, ALL_ROWS))]
-        return sorted(holders) if len(holders) >= slots else []
+        return sorted(holders) if len(holders) >= max_slots else []
 
-    def _has_working_holder(self, line: str) -> bool:
-        """Return the usual answer from one row. Where steps are involved, a run without children may wait too."""
-        return not self._involves_steps and bool(self._reader.rows_for_display("holder_without_children", (line,)))
+    def _has_working_holder(self, queue: str) -> bool:
+        """Return whether a slot of a queue belongs to a run that waits for no moving child, and so can progress.
+
+        This shortcut settles the usual case with one row. It does not apply once steps are involved, because a run
+        without children may then be blocked too.
+        """
+        return not self._involves_steps and bool(self._reader.rows_for_display("holder_without_children", (queue,)))
 
     def _awaited_by_steps(self, run: RunState) -> list[int] | None:
-        """Return the runs that the steps of a run depend on; None if one of them may continue by itself."""
-        lines = dict.fromkeys(wait.line for wait in step_waits_of(self._reader, run))
-        self._involves_steps |= bool(lines)
+        """Return the keys of the runs that a run's steps wait for; None if the run may continue without them.
+
+        The list is empty if no step's limit is involved.
+        """
+        queues = dict.fromkeys(wait.line for wait in step_waits_of(self._reader, run))
+        self._involves_steps |= bool(queues)
         if not self._involves_steps:
             return []
         awaited = self._awaited_in_slots(run) if run.executing else []
+        # A child run that is awaiting a person can continue at any time.
         if awaited is None or run.children_waiting:
             return None
-        for line in lines:
-            if not (slots := self._blocking_slots(line)):
+        for queue in queues:
+            if not (slots := self._blocking_slots(queue)):
                 return None
             awaited += [slot.run for slot in slots]
         return awaited
 
     def _awaited_in_slots(self, run: RunState) -> list[int] | None:
-        """Return the runs that the executing steps of a run wait for; None unless its worker says that all do."""
+        """Return the keys of the runs that a run's steps await while they hold slots.
+
+        None means that the run may be working: it holds no step slot, its worker has stored no awaited run for one of
+        its slots, or an awaited run does not exist.
+        """
         run_ids = [run_id for (run_id,) in self._reader.rows_for_display("runs_awaited_in_slots", (run.key, run.epoch))]
         if not run_ids or None in run_ids:
             return None
-        keys = [found.key for found in map(self._reader.find, run_ids) if found is not None]
+        keys = [awaited.key for awaited in map(self._reader.find, run_ids) if awaited is not None]
         return sorted(keys) if len(keys) == len(run_ids) else None
 
-    def _blocking_slots(self, line: str) -> list[_StepSlot]:
-        """Return the slots of a step's limit if it is full, and each of their steps waits for a run."""
-        if line not in self._step_slots_by_line:
-            limit, rows = limit_state(self._reader, line), self._reader.rows_for_display
-            if limit is None or not limit.is_full or rows("step_slot_without_wait", (line,)):
+    def _blocking_slots(self, queue: str) -> list[_StepSlot]:
+        """Return the slots of a step queue if all are taken and each of their steps awaits a run; otherwise empty."""
+        if queue not in self._step_slots_by_line:
+            limit, rows = limit_state(self._reader, queue), self._reader.rows_for_display
+            if limit is None or not limit.is_full or rows("step_slot_without_wait", (queue,)):
                 return []
-            holders = rows("step_slot_holders", (line,))
-            self._step_slots_by_line[line] = [_StepSlot(run, limit.name, step) for run, step, _ in holders]
-        return self._step_slots_by_line[line]
+            holders = rows("step_slot_holders", (queue,))
+            self._step_slots_by_line[queue] = [_StepSlot(run, limit.name, step) for run, step, _ in holders]
+        return self._step_slots_by_line[queue]
 
 
 class _StepSlot(NamedTuple):
+    """A slot of a step's limit: the key of the run that holds it, and the names of the limit and the step."""
+
     run: int
     limit: str
     step: str
 
 
 def all_cycles(reader: Reader) -> list[tuple[Holder, ...]]:
-    """Return the deadlocks of the database, each once."""
+    """Return the deadlocks that involve the limit of a run, each once.
+
+    The search starts from one slot holder with moving children in each queue where runs are waiting.
+    """
     holders = filter(None, reader.map(reader.load, [key for (key,) in reader.rows("holders_with_children")]))
     return list(dict.fromkeys(filter(None, reader.map(lambda run: blocking_cycle(reader, run), list(holders)))))
 
@@ -190,7 +238,7 @@ def describe_cycle(cycle: tuple[Holder, ...]) -> str:
 
 
 def describe_step_holder(holder: Holder) -> str:
-    """As `describe_cycle`, for a run whose step holds a slot in it."""
+    """Return a text like that of `describe_cycle` for a run whose step holds a slot. It names no other run."""
     return (
         f"deadlock on limit {holder.limit!r}: step {holder.step!r} holds a slot while it waits for a run that cannot "
         f"continue until one is free; cancel its run, or raise the limit. To prevent it, {_STEP_REMEDY}"
@@ -202,7 +250,7 @@ def _has_steps(cycle: tuple[Holder, ...]) -> bool:
 
 
 def explain_cycle(cycle: tuple[Holder, ...]) -> str:
-    """Return which runs wait for each other, and on which limits."""
+    """Return a text that says which runs wait for each other and on which limits, without the remedy."""
     names = list(dict.fromkeys(repr(holder.limit) for holder in cycle))
     limits = f"limit {names[0]}" if len(names) == 1 else f"limits {', '.join(names[:_MAX_NAMED])}"
     run_ids = list(dict.fromkeys(holder.run_id for holder in cycle))
@@ -213,6 +261,6 @@ def explain_cycle(cycle: tuple[Holder, ...]) -> str:
 
 
 def runs_named_in(text: str) -> list[str]:
-    """Return the run ids in a text from `describe_cycle`; none for any other text."""
-    found = _NAMED_RUNS.match(text)
-    return found[1].split(", ") if found else []
+    """Return the run ids in a text from `describe_cycle`; empty for any other text."""
+    match = _NAMED_RUNS.match(text)
+    return match[1].split(", ") if match else []

@@ -1,7 +1,10 @@
-"""Records the ticks whose runs were deleted or pruned, so that nothing starts them again.
+"""Records the ticks of schedules whose runs were deleted, so that those runs are never started again.
 
-A tick is an instant at which a schedule starts a run. Evenly spaced ticks share one row, a `_TickRange`. The rows do
-not depend on the schedule's rule, and outlive the schedule, as the ids of its runs do.
+A *tick* is an instant at which a schedule starts a run. The run's id derives from the tick, which prevents a second
+start only while the run exists. After a deletion, a backfill would repeat the run.
+
+Evenly spaced ticks share one row, a `_TickRange`. The rows do not depend on the schedule's rule, and outlive the
+schedule, as the ids of its runs do.
 """
 
 from __future__ import annotations
@@ -20,22 +23,24 @@ class _TickRange(NamedTuple):
 
     first_at: int
     last_at: int  # inclusive
-    step_us: int = 1  # the distance between two ticks; without meaning while there is only one
+    step_us: int = 1  # the distance between two ticks; meaningless for a single tick
 
     def includes(self, tick: int) -> bool:
-        """Return whether a tick is one of this range."""
+        """Return whether a tick belongs to this range."""
         return self.first_at <= tick <= self.last_at and (tick - self.first_at) % self.step_us == 0
 
     def can_append(self, tick: int) -> bool:
-        """Return whether the range stays evenly spaced with a later tick. A second tick sets the step."""
+        """Return whether `tick` follows the range and keeps it evenly spaced. A second tick sets the step."""
         is_single = self.first_at == self.last_at
         return self.last_at < tick and (is_single or tick == self.last_at + self.step_us)
 
 
 def record(transaction: Transaction, deleted: Iterable[RunState]) -> None:
-    """Record the ticks of runs that are being deleted."""
+    """Record the ticks of runs that are being deleted. Runs that no schedule has started are ignored."""
     ticks = sorted({tick for state in deleted if (tick := tick_of(state.seed, state.labels)) is not None})
-    ticks_by_schedule = {name: [tick.at for tick in own] for name, own in groupby(ticks, lambda tick: tick.schedule)}
+    ticks_by_schedule = {
+        name: [tick.at for tick in group] for name, group in groupby(ticks, lambda tick: tick.schedule)
+    }
     transaction.lock(*(f"schedule {name}" for name in ticks_by_schedule))
 
     def add_schedule(transaction: Transaction, schedule: str) -> None:
@@ -53,7 +58,8 @@ def _add_ticks(transaction: Transaction, schedule: str, ticks: list[int]) -> Non
     recorded = find_deleted(transaction, schedule, ticks)
     new_ticks = [tick for tick in ticks if tick not in recorded]
     stored_ranges = transaction.for_each(read_range_before, new_ticks)
-    last_written: _TickRange | None = None  # all reads came before the writes, so they do not show this range
+    # All ranges were read before the first write, so `stored_ranges` does not show the range that this loop wrote last.
+    last_written: _TickRange | None = None
     for tick, stored in zip(new_ticks, stored_ranges, strict=True):
         nearest = max(filter(None, (last_written, stored)), key=lambda earlier: earlier.last_at, default=None)
         if nearest is not None and nearest.can_append(tick):
@@ -65,7 +71,7 @@ def _add_ticks(transaction: Transaction, schedule: str, ticks: list[int]) -> Non
 
 
 def find_deleted(transaction: Transaction, schedule: str, ticks: Sequence[int]) -> set[int]:
-    """Return those of a schedule's `ticks`, given in ascending order, whose run was deleted."""
+    """Return the `ticks` of a schedule whose runs were deleted. The ticks must be in ascending order."""
     if not ticks:
         return set()
     ranges = map(_TickRange._make, transaction.rows("deleted_ticks_between", schedule, ticks[0], ticks[-1]))

@@ -1,4 +1,9 @@
-"""When a run had no worker, according to the table of workers."""
+"""Works out from the table of workers when no worker was available for a run.
+
+A timeout on the active clock must not count such *downtime*. A run's own row does not show it, for example while a
+parked parent waits for its children. `_engine/worker/parent_clocks.py` calls these functions and corrects the run's
+clock. All instants are in microseconds.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +16,14 @@ from osprotocol._runtime.versions import Load, Peer
 
 
 class Lifetime(NamedTuple):
-    """A worker, living or not. `ended_at` is when its runs were released; releases up to 0.4.0 do not record that."""
+    """A row of the table of workers, for a worker that may have stopped or died.
+
+    Attributes:
+        peer: the worker's heartbeat, and what it can execute.
+        status: ``alive`` while the worker is registered, which it still is just after a crash; ``stopped`` after a
+            shutdown.
+        ended_at: when its runs were released. Releases up to 0.4.0 do not record that.
+    """
 
     peer: Peer
     status: str
@@ -20,28 +32,34 @@ class Lifetime(NamedTuple):
 
     @property
     def last_worked_at(self) -> int:
-        """The last instant at which it is known to have taken runs."""
+        """The last instant at which the worker is known to have taken runs."""
         if self.status == "stopped":
             return self.peer.stopped_at or self.ended_at or self.peer.seen_at
         return self.peer.seen_at
 
 
 def lifetimes_in(rows: Iterable[tuple[Any, ...]]) -> list[Lifetime]:
-    """Return the rows of the query ``worker_history``, in the order in which the workers started."""
-    found = (Lifetime(Peer(*peer), status, started_at, ended_at) for status, started_at, ended_at, *peer in rows)
-    return sorted(found, key=lambda worker: worker.started_at)
+    """Parse the rows of the query ``worker_history``, and return the workers in the order in which they started."""
+    lifetimes = (Lifetime(Peer(*peer), status, started_at, ended_at) for status, started_at, ended_at, *peer in rows)
+    return sorted(lifetimes, key=lambda worker: worker.started_at)
 
 
 def workers_for(run: RunState, workers: Iterable[Lifetime], load: Load) -> list[Lifetime]:
-    """Return those of some workers that could execute a run."""
+    """Return the `workers` that could execute a run. `load` reads the run's ancestors."""
     return [worker for worker in workers if worker.peer.definition_for(run, load) is not None]
 
 
 def downtimes_of(workers: list[Lifetime], now: int, is_alive: Callable[[int], bool]) -> tuple[Period, ...]:
-    """Return the periods between the lifetimes of some workers.
+    """Return the gaps between the lifetimes of workers, each as its beginning and end.
 
-    After a crash, such a period lasts until the runs of the dead worker are released: its successor cannot continue
-    them before. `is_alive` is asked about the workers that are still registered.
+    After a crash, a gap lasts until the runs of the dead worker are released, because the next worker cannot continue
+    them earlier. A gap is reported only once another worker has started.
+
+    Args:
+        workers: the workers, in the order in which they started.
+        now: the current time.
+        is_alive: returns whether the worker with a key is alive. It is called only for workers that are still
+            registered.
     """
     downtimes = []
     served_until = released_at = 0
@@ -49,8 +67,10 @@ def downtimes_of(workers: list[Lifetime], now: int, is_alive: Callable[[int], bo
         if 0 < served_until < worker.started_at:
             downtimes.append((served_until, max(worker.started_at, released_at)))
         is_registered = worker.status == "alive"
+        # A live worker has been available ever since its start, so there is no later gap.
         if is_registered and is_alive(worker.peer.key):
             break
         served_until = max(served_until, worker.last_worked_at)
+        # The runs of a dead worker that is still registered have not been released yet.
         released_at = now if is_registered else max(released_at, worker.ended_at or 0)
     return tuple(downtimes)

@@ -1,4 +1,12 @@
-"""Records the failure of an attempt, with what its retry has to know of the journal."""
+"""Records the failure of an attempt, together with the plan for its automatic retry.
+
+`decide` sees only a run's state, but what a retry executes again depends on the journal. So the worker's completer
+calls these functions, which read the journal in the same transaction and add the plan to the command.
+
+The *causes* of a failure are the positions of the operations whose errors ended the attempt. A `RetryPlan` lists the
+*forgotten* operations, which are executed again, and the *offered* operations, whose outcomes are reused if the code
+makes the same call.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +24,13 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
 _MOST_CAUSES = 100
-"""A run that failed for more independent causes than this needs more than one retry."""
+"""How many further causes a run's error stores. A run with more independent causes needs more than one retry."""
 
 
 def record_failure(key: int, command: c.Fail, causes: Sequence[str], transaction: Transaction) -> Decision:
-    """Fail or retry an attempt, given the positions of the operations whose failures have ended it."""
+    """End the attempt of the run `key` with a failure, and prepare its retry if `command.retry` is set."""
     state = transaction.state(key)
+    # Preparing a retry writes to the store, so it is skipped if the claim is lost or the run is being cancelled.
     takes_effect = state.is_owned(command.epoch) and state.cancel != "cancelling"
     if takes_effect and command.retry:
         command = _prepare_retry(transaction, key, command, causes)
@@ -31,7 +40,10 @@ def record_failure(key: int, command: c.Fail, causes: Sequence[str], transaction
 
 
 def _prepare_retry(transaction: Transaction, key: int, command: c.Fail, causes: Sequence[str]) -> c.Fail:
-    """Return the failure with what its automatic retry keeps, or without a retry if an undo was skipped."""
+    """Return the command with the plan for an automatic retry.
+
+    If a saga's undo has not run, log that instead, and return the command with ``retry=False``.
+    """
     history = read_journal(transaction.journal(key))
     if command.is_timeout:
         plan = plan_after_interruption(history, is_automatic=True)
@@ -46,7 +58,11 @@ def _prepare_retry(transaction: Transaction, key: int, command: c.Fail, causes: 
 
 
 def _prepare_records(transaction: Transaction, key: int, history: History, plan: RetryPlan) -> None:
-    """Do what has to precede the event that sets the records of a plan aside."""
+    """Make the changes that must precede the event with which a plan takes effect.
+
+    Mark the calls of discarded sagas that only a person may repeat, put back the messages that forgotten waits have
+    received, and warn once about finished cleanup steps that the retry does not execute again.
+    """
     for note in rollbacks.calls_to_confirm(transaction, history, plan, is_automatic=True):
         transaction.apply(key, note)
     for position in plan.forgotten:
@@ -58,19 +74,20 @@ def _prepare_records(transaction: Transaction, key: int, history: History, plan:
 
 
 def plan_again(key: int, epoch: int, causes: Sequence[str], not_before: int, transaction: Transaction) -> bool:
-    """Let a retry that has ended with a failure of an earlier attempt execute that work, as the same attempt.
+    """Restart the current attempt with a new plan, because it has only replayed the failure of an earlier attempt.
 
-    Each such plan forgets a failure of an earlier attempt, so an attempt has only a limited number of them.
+    The failed work is then executed again without using up an attempt. This cannot loop, because each new plan forgets
+    at least one failure of an earlier attempt.
 
     Args:
-        key: of the run.
-        epoch: of the claim on it.
-        causes: the positions of those failures.
-        not_before: when the delay of a `RetryLater` among them ends.
-        transaction: in which the run is released for its next pass.
+        key: the key of the run.
+        epoch: the epoch of the worker's claim.
+        causes: the positions of the replayed failures.
+        not_before: when the delay that a `RetryLater` among those failures has requested ends.
+        transaction: the commit that releases the run for its next pass.
 
     Returns:
-        False, and changes nothing, if the attempt has to fail after all.
+        Whether the attempt restarts. With False, nothing has changed, and the attempt has to fail after all.
     """
     state = transaction.state(key)
     if not state.is_owned(epoch) or state.cancel == "cancelling":
@@ -88,8 +105,11 @@ def plan_again(key: int, epoch: int, causes: Sequence[str], not_before: int, tra
 
 
 def _with_other_causes(transaction: Transaction, key: int, command: c.Fail, causes: Sequence[str]) -> c.Fail:
-    """Add to a failure the causes that a retry by hand could not infer from the first."""
-    follows = plan_retry(read_journal(transaction.journal(key)), causes[:1]).forgotten
-    info = decode(command.error)
-    info["details"]["others"] = [cause for cause in causes if cause not in follows][:_MOST_CAUSES]
-    return command._replace(error=encode(info))
+    """Return the command with the causes that a manual retry could not infer from the first cause.
+
+    They are added to the details of the error as ``others``, where `kept_records.py` reads them.
+    """
+    implied_by_first = plan_retry(read_journal(transaction.journal(key)), causes[:1]).forgotten
+    error = decode(command.error)
+    error["details"]["others"] = [cause for cause in causes if cause not in implied_by_first][:_MOST_CAUSES]
+    return command._replace(error=encode(error))

@@ -1,4 +1,14 @@
-"""Copies the kept records of a run into the journal of its retry or fork."""
+"""Copies the records that a retry or fork keeps from its source into the new run's journal.
+
+`kept_records.py` decides what is kept, and returns it as a `History`. This module turns that history back into
+`TakeOver` commands, so that reading the new journal yields the same history, and the new run does not need the source's
+journal.
+
+A history has records at positions, which are replayed, and *leftovers*, which have lost their positions. A *reusable*
+leftover gives its outcome to the same call. An *undone* step is executed again with the same idempotency key. A
+*displaced* step has used the key of its position, so a different step there needs another key. See `History` for
+details.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +34,15 @@ from osprotocol._values.json import encode
 
 
 def inherit(transaction: Transaction, key: int, source: RunState, events: list[Event], kept: History) -> None:
-    """Give a new run the chapter of `source`, its kept and reusable records, and the messages that these consumed."""
+    """Give a new run the current chapter of `source`, the kept records, and the messages that those have received.
+
+    Args:
+        transaction: the commit that creates the new run.
+        key: the key of the new run.
+        source: the run that is retried or forked.
+        events: the events of the source's current chapter.
+        kept: the records to copy. Its failures are changed in place.
+    """
     chapters.continue_in_chapter(transaction, key, source.key, events)
     _warn_of_doubts(transaction, key, source, kept)
     _name_source_in_failures(source, kept)
@@ -35,7 +53,11 @@ def inherit(transaction: Transaction, key: int, source: RunState, events: list[E
 
 
 def _name_source_in_failures(source: RunState, kept: History) -> None:
-    """Keep the text of each error as it was. It names its run, and the code may have passed it to a step."""
+    """Add the id of `source` to each kept failure that does not have the id of an earlier run yet.
+
+    An error's text names its run, and the code may have passed that text to a step. So the new run has to replay the
+    error with the same text.
+    """
     for record in (*kept.recorded.values(), *kept.reusable):
         failure = None if record.kind == "child" else record.failure
         if failure is not None:
@@ -43,25 +65,31 @@ def _name_source_in_failures(source: RunState, kept: History) -> None:
 
 
 def _copying(kept: History) -> Iterator[c.TakeOver]:
-    """Yield the commands after which a new journal reads as this history."""
+    """Yield the commands after which reading the new run's journal yields the history `kept`."""
     answers = tuple(c.Entry(ANSWERED, None, answer.name, value=answer.value) for answer in kept.call_answers.values())
     if answers:
         yield c.TakeOver(answers)
     yield from _copying_leftovers(kept)
-    values = {**kept.patches, **kept.markers.stored}
-    patches = tuple(c.Entry(PATCH, *patch, value=values[patch]) for patch in sorted(values, key=str))
+    value_by_patch = {**kept.patches, **kept.markers.stored}
+    patches = tuple(c.Entry(PATCH, *patch, value=value_by_patch[patch]) for patch in sorted(value_by_patch, key=str))
     if kept.recorded or patches:
         yield c.TakeOver((*_entries(kept.recorded.values()), *patches))
+    # Pass on which steps were or may have been running, except for the steps whose results arrived late.
     running = (step for position, step in kept.interrupted.items() if position not in kept.late)
-    if unknown := tuple(entries_for(running, kept.crashes)):
-        yield c.TakeOver(unknown)
+    if interruptions := tuple(entries_for(running, kept.crashes)):
+        yield c.TakeOver(interruptions)
 
 
 def _copying_leftovers(kept: History) -> Iterator[c.TakeOver]:
-    """Yield the commands for the records without a position. Each layer is written and set aside at once."""
-    if kept.markers.discarded:  # they leave no record, but the new run has to know that it repeats something
+    """Yield the commands that copy the leftovers of a history.
+
+    A journal can only record an operation at a position. So each command writes a layer of records, and sets them aside
+    at once by listing their positions as forgotten or offered.
+    """
+    # Discarded sagas leave no records, but the new run has to know that it repeats something.
+    if kept.markers.discarded:
         yield c.TakeOver(forgotten=tuple(kept.markers.discarded))
-    # Unfinished steps first: they let the new run recognize the same call, and keep its idempotency key.
+    # The unfinished steps come first. They let the new run recognize the same call, and keep its idempotency key.
     for code, layer in _layers(_unfinished_steps(kept)):
         yield c.TakeOver(_entries(layer.values()), forgotten=tuple(layer), code=code)
     for code, layer in _layers(kept.reusable):
@@ -69,10 +97,10 @@ def _copying_leftovers(kept: History) -> Iterator[c.TakeOver]:
 
 
 def _unfinished_steps(kept: History) -> Iterable[Recorded]:
-    """Return the newest try of each step that has no outcome to keep, or whose position must not give its key again.
+    """Return the undone and displaced steps to copy: the newest record for each call and idempotency key.
 
-    Each copy lets one call of the new run take its idempotency key. So the copy of a try that was executed again
-    would give that key to a second call, and would be passed on to every later retry.
+    Each copy lets one call of the new run take its idempotency key. So a displaced step that was executed again is left
+    out. Its copy would give that key to a second call, and would be passed on to every later retry.
     """
     executed_again = set(map(_call_of, (*kept.recorded.values(), *kept.reusable)))
     displaced = (step for step in kept.displaced.values() if _call_of(step) not in executed_again)
@@ -80,17 +108,18 @@ def _unfinished_steps(kept: History) -> Iterable[Recorded]:
     newest: dict[object, Recorded] = {}
     for step in (*displaced, *undone):
         call_with_key = _call_of(step), step.key
-        newest.pop(call_with_key, None)  # to keep the order of the tries
+        newest.pop(call_with_key, None)  # moves the entry to the end, so the tries stay in order
         newest[call_with_key] = step
     return newest.values()
 
 
 def _call_of(record: Recorded) -> tuple[str, str, str | None, str | None]:
+    """Return the values that identify a record's call at its position."""
     return record.position, record.kind, record.name, record.digest
 
 
 def _warn_of_doubts(transaction: Transaction, key: int, source: RunState, kept: History) -> None:
-    """Log to a new run which of the work that it keeps may be incomplete, and which finished work it may repeat."""
+    """Log warnings to the new run about kept work that may be incomplete, and finished work that it may repeat."""
     warnings = [late.reuse_warning for late in kept.reusable if late.is_unverified]
     if kept.discarded_results and is_retry(transaction.state(key)):
         warnings += warnings_for_retry(kept)
@@ -103,19 +132,23 @@ def _warn_of_doubts(transaction: Transaction, key: int, source: RunState, kept: 
 
 
 class _Layer(NamedTuple):
-    """Records that one command can copy: they have one code version, and each has another position."""
+    """Records that one command can copy, because they have the same code version and different positions."""
 
     code: str | None
     record_by_position: dict[str, Recorded]
 
 
 class _NumberedEntry(NamedTuple):
-    number: int  # of the event that it copies
+    number: int  # the number of the source's event that the entry copies
     entry: c.Entry
 
 
 def _layers(records: Iterable[Recorded]) -> list[_Layer]:
-    """Group records into layers, each with one code version and at most one record per position."""
+    """Group records into layers, each with one code version and at most one record per position.
+
+    Several attempts may have left a record at the same position. The second such record goes into the second layer of
+    its code version, and so on.
+    """
     layers: dict[tuple[str | None, int], dict[str, Recorded]] = {}
     depths = Counter[tuple[str | None, str]]()
     for record in records:
@@ -126,12 +159,17 @@ def _layers(records: Iterable[Recorded]) -> list[_Layer]:
 
 
 def _entries(records: Iterable[Recorded]) -> tuple[c.Entry, ...]:
-    """Return the journal entries of operations, in their original order."""
+    """Return the journal entries that copy some records, in the order of the original events."""
     entries = [numbered for record in records for numbered in _entries_of(record)]
     return tuple(numbered.entry for numbered in sorted(entries, key=lambda numbered: numbered.number))
 
 
 def _entries_of(record: Recorded) -> Iterator[_NumberedEntry]:
+    """Yield the entries that copy one record: its start, its outcome, and the calls that it was accepted for.
+
+    The start of a completed step is left out, unless the step is a `ctx.start`, whose start event has the id of the
+    started run. The start of an unfinished step keeps only its idempotency key.
+    """
     if (begun := record.begun) is not None:
         started = c.Entry("step.started", record.position, record.name, record.stored_digest, value=begun.value)
         if record.kind != "step":
@@ -146,7 +184,7 @@ def _entries_of(record: Recorded) -> Iterator[_NumberedEntry]:
             )
     if record.completed is not None:
         last = record.completed
-        # With a start time: a record without one means that an outcome was reused.
+        # Always set a start time, because an outcome without one means that it was reused from a leftover.
         started_at = last.started_at or last.at
         outcome = c.Entry(
             last.type, last.position, last.name, record.stored_digest, started_at, last.value, last.at, last.title

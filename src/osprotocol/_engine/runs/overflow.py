@@ -1,7 +1,12 @@
-"""Applies ``when_full`` to new runs, and admits queued runs as the last step of every commit.
+"""Applies a limit's ``when_full`` option to new runs, and admits queued runs at the end of every commit.
 
-``when_full`` considers the active runs of a queue: those that have a slot or are queued, in the database or in the
-same commit. A run that is cancelling or not yet due is not active.
+``when_full`` says what a start does when its limit is reached: ``wait`` in the queue, ``join`` an existing run instead
+of starting, ``replace`` the queued runs, or ``cancel`` the oldest runs. It considers the *active* runs of the queue,
+which are those that have a slot or are queued, whether stored or part of the same commit. A run that is being cancelled
+or is not due yet is not active.
+
+`admission.py` has the queues and slots themselves. In stored names, ``line`` is a run's queue, and ``placed_at`` is
+when the run got its slot.
 """
 
 from __future__ import annotations
@@ -16,45 +21,69 @@ from osprotocol._store.transaction import Transaction
 
 
 def admit_queued_runs(transaction: Transaction) -> None:
-    """Fill the free slots of each queue that this transaction changed."""
+    """Fill the free slots of each queue that this transaction has changed.
+
+    First it applies ``when_full`` for the runs that were started in a caller's own transaction, where the queue could
+    not be locked. An error in one queue is only logged, and does not affect the others.
+    """
     if not transaction.changed_queues:
         return
     queues = admission.lock_all(transaction, transaction.changed_queues)
-    moved = {admission.main_queue(queue) for queue, has_moved in transaction.changed_queues.items() if has_moved}
+    # In the other queues, this transaction has only added new runs.
+    changed_beyond_joins = {
+        admission.main_queue(queue)
+        for queue, is_more_than_join in transaction.changed_queues.items()
+        if is_more_than_join
+    }
     transaction.changed_queues.clear()
-    woken = [one.state for one in transaction.altered if one.before is not None and _has_arrived(one.before, one.state)]
-    for state in sorted(woken, key=_age):
+    arrived = [
+        run.state for run in transaction.altered if run.before is not None and _has_arrived(run.before, run.state)
+    ]
+    for state in sorted(arrived, key=_age):
         with transaction.isolated(f"cannot apply when_full of run {state.id}"):
             _cancel_outdated(transaction, state, str(state.when_full), _age(state))
     quotas = admission.Quotas(admission.rows_in(transaction))
     prefetched_lanes = None
-    for number, queue in enumerate(queues):
+    for index, queue in enumerate(queues):
         lanes = paused_lanes(transaction)
-        has_other_queries = lanes != prefetched_lanes  # they skip the paused lanes that were met so far
-        # A paused run in the first queue takes a lock, which drops all reads, even if the pause turns out to be over.
-        may_have_lost_reads = number == 1
-        if has_other_queries or may_have_lost_reads:
+        # The queries exclude the paused lanes (see `paused_runs.py`) that were met so far, so a new lane changes their
+        # arguments.
+        has_new_lanes = lanes != prefetched_lanes
+        # A paused run in the first queue makes `fill` take a lock, even if the pause turns out to be over. A new lock
+        # drops all prefetched rows.
+        may_have_lost_reads = index == 1
+        if has_new_lanes or may_have_lost_reads:
             prefetched_lanes = lanes
             with transaction.isolated("cannot read the runs that wait for a limit"):
-                admission.prefetch(transaction, queues[number:], quotas)
+                admission.prefetch(transaction, queues[index:], quotas)
         with transaction.isolated("cannot admit the runs that wait for a limit"):
-            joined = transaction.dirty_runs_in_queues(queue, queue + admission.SIDE)
-            # A start that is held changes nothing for the others, and must not pay for a search past their backlog.
-            if queue in moved or any(admission.may_take_slot(transaction, one.state) for one in joined):
+            dirty_runs = transaction.dirty_runs_in_queues(queue, queue + admission.SIDE)
+            # A new run that is held changes nothing for the other runs, so its start must not pay for a search past a
+            # held backlog.
+            if queue in changed_beyond_joins or any(
+                admission.may_take_slot(transaction, run.state) for run in dirty_runs
+            ):
                 admission.fill(transaction, queue, quotas)
 
 
 def _has_arrived(before: RunState, state: RunState) -> bool:
-    """Return whether this commit is the first to see a run that a caller's transaction stored with ``when_full``."""
+    """Return whether this commit queues a run that a caller's own transaction has stored with ``when_full``.
+
+    Such a run is stored as a delayed start that is due at once, and joins its queue when a worker wakes it.
+    """
     return before.wake_at is not None and admission.is_queued(state) and state.when_full is not None
 
 
 def apply_when_full(transaction: Transaction, start: c.Start, when_full: str) -> RunState | None:
-    """Apply ``when_full`` to a start. Return the run that it joins, or None if it starts a run of its own."""
+    """Apply ``when_full`` to a start. Return the run that the start joins, or None if it needs a run of its own.
+
+    For ``cancel`` and ``replace``, this cancels the runs that have to make way.
+    """
     if start.line is None or when_full == "wait" or not is_due(start, transaction.now):
         return None
     admission.lock(transaction, start.line)
     if when_full != "join":
+        # `ALL_ROWS` serves as infinity here: every existing run is older than this start.
         _cancel_outdated(transaction, start, when_full, (ALL_ROWS, 0))
         return None
     quotas = admission.Quotas(admission.rows_in(transaction))
@@ -65,21 +94,32 @@ def apply_when_full(transaction: Transaction, start: c.Start, when_full: str) ->
     if not is_full and not _is_rate_exhausted(transaction, start.line, quota, active):
         return None
     # A start cannot use the result of another workflow.
-    own = _active(transaction, start.line, 1, start.workflow)
-    return min(own, key=lambda run: (run.placed_at is None, _age(run)), default=None)
+    same_workflow = _active(transaction, start.line, 1, start.workflow)
+    # Prefer a run that has a slot, and then the oldest.
+    return min(same_workflow, key=lambda run: (run.placed_at is None, _age(run)), default=None)
 
 
 def is_due(start: c.Start, now: int) -> bool:
-    """Return whether a start is due now. ``when_full`` does not apply to a delayed or expired start."""
+    """Return whether a start is neither delayed nor expired. ``when_full`` applies only to such a start."""
     return (start.start_at is None or start.start_at <= now) and not (start.expires_at and start.is_expired(now))
 
 
 def _cancel_outdated(transaction: Transaction, new: c.Start | RunState, when_full: str, age: tuple[int, int]) -> None:
-    """Cancel the runs, older than `age`, that ``cancel`` or ``replace`` drops in favour of a new one."""
+    """Cancel the runs that have to make way for a new run, if the limit is reached.
+
+    Args:
+        transaction: holds the lock of the queue.
+        new: a start that is not stored yet, or a run that a caller's own transaction has stored.
+        when_full: ``cancel`` cancels as many of the oldest active runs as the new run needs for a slot, and at least
+            one if the rate is exhausted. ``replace`` cancels all queued runs, and none that has a slot.
+        age: the `_age` of the new run. Only older runs are counted and cancelled.
+    """
     queue = new.line
     assert queue is not None, "only for runs with a limit"
     quotas = admission.Quotas(admission.rows_in(transaction))
-    admission.fill(transaction, queue, quotas)  # as if each start of a burst had a commit of its own
+    # Admit the earlier starts of this commit first, so that a burst behaves as if each start had its own commit.
+    admission.fill(transaction, queue, quotas)
+    # If the stored run has just got a slot, no other run has to make way.
     if isinstance(new, RunState) and not admission.is_queued(transaction.state(new.key)):
         return
     quota = quotas.of(new)
@@ -97,19 +137,20 @@ def _cancel_outdated(transaction: Transaction, new: c.Start | RunState, when_ful
 
 
 def _is_rate_exhausted(transaction: Transaction, queue: str, quota: Quota, active: list[RunState]) -> bool:
-    """Return whether recent starts and queued runs exhaust the current period of the rate."""
+    """Return whether the recent starts and the queued runs among `active` together use up the rate."""
     if quota.starts is None:
         return False
-    queued = sum(run.placed_at is None for run in active)
+    queued_count = sum(run.placed_at is None for run in active)
     return (
-        queued >= quota.starts
-        or admission.RecentStarts(transaction, queue, quota).nth(quota.starts - queued) is not None
+        queued_count >= quota.starts
+        or admission.RecentStarts(transaction, queue, quota).nth(quota.starts - queued_count) is not None
     )
 
 
 def _active(transaction: Transaction, queue: str, count: int, workflow: str | None = None) -> list[RunState]:
-    """Return a queue's active runs, oldest first: at least `count` with a slot and `count` queued, if they exist.
+    """Return the active runs of a queue, oldest first; with `workflow`, only the runs of that workflow.
 
+    The list may be incomplete, but has at least `count` runs with a slot and `count` queued runs, if so many exist.
     Expired runs that no worker has cancelled yet are cancelled here, so that no start joins them.
     """
     while True:
@@ -122,16 +163,18 @@ def _active(transaction: Transaction, queue: str, count: int, workflow: str | No
 
 
 def _unfinished(transaction: Transaction, queue: str, count: int, workflow: str | None) -> list[RunState]:
-    altered, now = [one.state.key for one in transaction.dirty_runs_in_queues(queue)], transaction.now
-    rows = min(count + admission.rounded_up(len(altered)), ALL_ROWS)
-    transaction.expect("active_in_line", queue, workflow, rows, now)
-    transaction.expect("active_with_place", queue, workflow, rows)
-    stored = transaction.keys("active_with_place", queue, workflow, rows)
-    stored += transaction.keys("active_in_line", queue, workflow, rows, now)
-    transaction.preload(stored)
+    """Return the same runs as `_active`, but including the expired runs, and without changing any."""
+    changed_keys, now = [dirty.state.key for dirty in transaction.dirty_runs_in_queues(queue)], transaction.now
+    # Read extra rows, because the runs that this transaction has changed may no longer be active.
+    row_limit = min(count + admission.rounded_up(len(changed_keys)), ALL_ROWS)
+    transaction.expect("active_in_line", queue, workflow, row_limit, now)
+    transaction.expect("active_with_place", queue, workflow, row_limit)
+    stored_keys = transaction.keys("active_with_place", queue, workflow, row_limit)
+    stored_keys += transaction.keys("active_in_line", queue, workflow, row_limit, now)
+    transaction.preload(stored_keys)
     active = [
         run
-        for run in map(transaction.state, dict.fromkeys((*stored, *altered)))
+        for run in map(transaction.state, dict.fromkeys((*stored_keys, *changed_keys)))
         if run.line == queue
         and workflow in (None, run.workflow)
         and not run.is_final
@@ -142,4 +185,5 @@ def _unfinished(transaction: Transaction, queue: str, count: int, workflow: str 
 
 
 def _age(run: RunState) -> tuple[int, int]:
+    """Return the key that sorts runs from the oldest to the newest."""
     return run.created_at, run.key

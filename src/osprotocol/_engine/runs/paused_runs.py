@@ -1,4 +1,10 @@
-"""Runs of paused queues and workflows take no slot under a limit. They keep their order, and a resume admits them."""
+"""Keeps the runs of paused queues and workflows from taking slots under a limit, and admits them on a resume.
+
+Pausing a worker queue or a workflow changes one setting and no run. So admission checks each queued run against that
+setting, and skips a paused run, which keeps its order. A resume changes no run either, so nothing would fill the slots
+that stayed free. Therefore a skip is noted in the setting `_SKIPPED`, and `refill_queues` then visits the queue of
+every limit.
+"""
 
 from __future__ import annotations
 
@@ -12,17 +18,22 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 
 PAUSES = "pauses"
-"""The name of their setting, and of their lock."""
+"""The name of the setting that stores all pauses, and of the lock that guards it."""
 _SKIPPED = "skipped under pauses"
-"""A setting that exists while runs may wait beside a free slot: the version of the pauses that last skipped one."""
+"""A setting that exists while skipped runs may wait beside a free slot. Its value is the `Pauses.version` under which a
+run was last skipped."""
 _AT_ONCE = 250
+"""How many limit queues one commit refills."""
 
 
 class PausedRuns:
-    """Says which queued runs are paused, for one transaction.
+    """Finds out which queued runs are paused. Each transaction has one instance; see `paused_runs`.
 
     Attributes:
-        lanes: those of the paused runs that it has met, so that a query can skip their other runs and descendants.
+        pauses: the paused queues and workflows, as last read.
+        lanes: the lane of each paused run that was met so far. A *lane* is a workflow's name, followed by a space and
+            the worker queue if the start chose one. With these, a query can skip all other runs of those lanes and
+            their descendants.
     """
 
     def __init__(self, transaction: Transaction) -> None:
@@ -31,9 +42,14 @@ class PausedRuns:
         self._queues = declared_queues(transaction.rows("living_workers")) if self.pauses else {}
 
     def skips(self, transaction: Transaction, run: RunState) -> bool:
-        """Return whether a run is paused. If it is, the resume is certain to find it."""
+        """Return whether the queue or workflow of a run or of one of its ancestors is paused.
+
+        The first such run in a transaction also writes `_SKIPPED`, so that the resume is certain to admit it.
+        """
         paused = self.pauses.find_paused(run, transaction.state_if_any, self._queues.get)
         if paused and not self.lanes:
+            # Read the pauses again under their lock. A concurrent resume has then either committed, and is seen here,
+            # or commits later, and finds `_SKIPPED`.
             transaction.lock(PAUSES)
             self.pauses = Pauses(scalar(transaction.rows("find_setting", PAUSES)))
             if paused := self.pauses.find_paused(run, transaction.state_if_any, self._queues.get):
@@ -44,32 +60,41 @@ class PausedRuns:
 
 
 def paused_runs(transaction: Transaction) -> PausedRuns:
-    """Return the `PausedRuns` of a transaction."""
+    """Return the `PausedRuns` of a transaction, which is created on first use."""
     if not isinstance(transaction.paused_runs, PausedRuns):
         transaction.paused_runs = PausedRuns(transaction)
     return transaction.paused_runs
 
 
 def paused_lanes(transaction: Transaction) -> list[str]:
-    """Return the lanes of the paused runs that a transaction has met so far."""
+    """Return the sorted lanes of the paused runs that a transaction has met so far. This reads nothing."""
     return sorted(transaction.paused_runs.lanes) if isinstance(transaction.paused_runs, PausedRuns) else []
 
 
 async def refill_queues(writer: Writer) -> None:
-    """Admit, in batches, the runs that were skipped under pauses which have ended.
+    """Admit the runs that were skipped under pauses that have ended, with one commit for each batch of queues.
 
-    Survives a crash: the setting stays until all queues are done, and each worker that joins looks for it.
+    Survives a crash: `_SKIPPED` stays until all queues are done, and each worker that joins calls this function.
     """
-    found = dict(await writer.execute(lambda transaction: transaction.rows("find_two_settings", _SKIPPED, PAUSES)))
-    # A pass that begins during a pause may skip runs again, so it must leave the setting to a later one.
-    version = None if Pauses(found.get(PAUSES)) else found.get(_SKIPPED)
-    queue = "" if _SKIPPED in found else None
-    while queue is not None:
-        queue = await writer.execute(partial(_refill_some, version=version, after=queue))
+    settings = dict(await writer.execute(lambda transaction: transaction.rows("find_two_settings", _SKIPPED, PAUSES)))
+    # While any pause lasts, the refill may skip runs again, so it must leave `_SKIPPED` for a later refill.
+    version = None if Pauses(settings.get(PAUSES)) else settings.get(_SKIPPED)
+    after = "" if _SKIPPED in settings else None
+    while after is not None:
+        after = await writer.execute(partial(_refill_some, version=version, after=after))
 
 
 def _refill_some(transaction: Transaction, version: str | None, after: str) -> str | None:
-    """Make this commit admit the runs of a batch of queues. Returns the queue to continue after."""
+    """Mark a batch of limit queues as changed, so that the end of this commit admits their runs.
+
+    Args:
+        transaction: the commit.
+        version: after the last batch, `_SKIPPED` is deleted if it still has this value. None keeps it.
+        after: the last queue of the previous batch; "" for the first batch.
+
+    Returns:
+        The last queue of this batch; None if no queues were left.
+    """
     if queues := [queue for (queue,) in transaction.rows("lines_with_queued_runs", after, _AT_ONCE)]:
         transaction.changed_queues.update(dict.fromkeys(queues, True))
         return str(queues[-1])
