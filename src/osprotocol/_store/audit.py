@@ -1,4 +1,9 @@
-"""The audit log: the actions of people, in a hash chain. Each record is written in the commit of its action."""
+"""The audit log: a record of each action that a person takes, written in the same commit as the action.
+
+The records form a *hash chain*: each record's hash covers the previous hash, so changing or removing a record breaks
+all later ones. The data of a run must still be deletable. So the details that may contain it (the record's *text*) are
+stored in the table ``audit_texts`` and deleted with the run, and the chain has only their digest.
+"""
 
 from __future__ import annotations
 
@@ -21,16 +26,27 @@ from osprotocol.protocol.http import AuditEntry
 LOCAL = "local"
 """The ``via`` of an actor who opened the database directly, from the library or the terminal."""
 _CHANGES = 20
+"""How many of the changed fields of an edit a record lists."""
 _ERASABLE = ("reason", "changes")
-"""The details that can hold the data of a run. They are stored beside the chain, and deleted with the run."""
+"""The keys of the details that can hold a run's data, and so make up the record's text."""
 _TEXT_DIGEST = "textDigest"
+"""The key in a record's details that has the digest of its text."""
 
 
 class AuditRecord(NamedTuple):
-    """One change that a person made. It gets its number and hash when it is written.
+    """One action of a person. The record gets its number and hash when it is written.
 
-    `detail` is JSON. Payloads stay in the run, and it has only their digest. For an edit it has the changed fields,
-    shortened and without secrets, until `split_text` moves them out.
+    The fields are hashed in this order, so they must not change.
+
+    Attributes:
+        at: when the action was committed.
+        by: the person's name.
+        via: how the person was authenticated, such as ``session``, or `LOCAL`.
+        action: what the person did, such as ``run.cancel``.
+        run: the id of the run, if the action concerns one.
+        request: the id of the request, if the action concerns one.
+        detail: JSON of further facts. It has only the digests of inputs and payloads. For an edit it also has the
+            changed fields, shortened and without secrets, until `split_text` moves them out.
     """
 
     at: int
@@ -53,18 +69,30 @@ _ACTIONS: dict[type[tuple[object, ...]], str] = {
     c.Delegate: "request.delegate",
     c.Reassign: "request.reassign",
 }
+"""The name in the audit log of each command that is audited."""
 
 
 def record_of(
-    now: int, command: c.Command, run: str, reply: object, who: Acting | None, before: RunState | None
+    now: int, command: c.Command, run: str, reply: object, actor: Acting | None, before: RunState | None
 ) -> AuditRecord | None:
-    """Return the audit record of a command, given the run `before` it; None if no person issued the command."""
+    """Return the audit record of a command; None if the command is not audited, or no person issued it.
+
+    Args:
+        now: the instant of the commit.
+        command: the command that was decided.
+        run: the run's id.
+        reply: the decision's reply. For a command about a request, that is the request after the change.
+        actor: the person for whom a server acts; None for a caller that has opened the database directly.
+        before: the run's state before the command; None for a new run.
+    """
     action = _ACTIONS.get(type(command))
-    if action is None and isinstance(command, c.OpenRequest) and command.epoch is None and who is not None:
+    # A request without an epoch was opened from outside the workflow's code.
+    if action is None and isinstance(command, c.OpenRequest) and command.epoch is None and actor is not None:
         action = "request.open"
+    # A "following" command is one that the engine has derived from another change, such as the parent's cancel.
     if action is None or getattr(command, "following", False):
         return None
-    by, via = (getattr(command, "by", None), LOCAL) if who is None else (who.person, who.via)
+    by, via = (getattr(command, "by", None), LOCAL) if actor is None else (actor.person, actor.via)
     if by is None:
         return None  # started by code, without a signed-in person
     request = reply if isinstance(reply, RequestState) else None
@@ -73,6 +101,7 @@ def record_of(
 
 
 def _detail(command: c.Command, request: RequestState | None) -> dict[str, object]:
+    """Return the facts about a command that its record keeps, without those that are None."""
     detail: dict[str, object] = {}
     match command:
         case c.Start():
@@ -101,25 +130,28 @@ def _detail(command: c.Command, request: RequestState | None) -> dict[str, objec
 
 
 def _edit(command: c.Command, request: RequestState | None, before: RunState | None) -> dict[str, object]:
-    """Return what a vote changed in the payload, compared with the previous version."""
+    """Return the details that list what a vote changed in a request's payload; empty if it changed nothing."""
     if not isinstance(command, c.Vote) or command.value is None or request is None or before is None:
         return {}
-    earlier = next((one for one in before.requests if one.id == request.id), request)
+    earlier = next((candidate for candidate in before.requests if candidate.id == request.id), request)
     changes = changes_between(
         decode(payload_of(earlier)),
         decode(payload_of(request)),
         with_marks(decode(request.schema), request.payload, earlier.answer, request.answer),
     )
-    named = [{"field": one.field, "from": one.old, "to": one.new} for one in changes[:_CHANGES]]
-    more = {"moreChanges": len(changes) - _CHANGES} if len(changes) > _CHANGES else {}
-    return {"changes": named, **more} if named else {}
+    listed = [{"field": change.field, "from": change.old, "to": change.new} for change in changes[:_CHANGES]]
+    overflow = {"moreChanges": len(changes) - _CHANGES} if len(changes) > _CHANGES else {}
+    return {"changes": listed, **overflow} if listed else {}
 
 
 def split_text(record: AuditRecord) -> tuple[AuditRecord, str | None]:
-    """Return a record with a digest in place of its erasable details, and the JSON of these; None if it has none.
+    """Split a record into the part that goes into the chain, and its erasable text.
 
-    The JSON has a salt, so that the digest cannot confirm a guess once the text is deleted.
+    Returns:
+        The record with a digest in place of its erasable details, and the JSON of those details, or None if there are
+        none. The JSON includes a salt, so that the digest cannot confirm a guess once the text is deleted.
     """
+    # Only a run's deletion erases a text. The search for the keys of `_ERASABLE` avoids parsing most records.
     if record.run is None or ('"reason":' not in record.detail and '"changes":' not in record.detail):
         return record, None
     detail = decode(record.detail)
@@ -135,7 +167,7 @@ def _digest_of(text: str) -> str:
 
 
 class ChainLink(NamedTuple):
-    """The place of a record in the hash chain of the audit log."""
+    """The number and hash of a record in the audit log's hash chain."""
 
     number: int  # 0 before the first record
     hash: str  # covers this record and all earlier ones
@@ -144,24 +176,27 @@ class ChainLink(NamedTuple):
 def append_to_chain(
     change_many: Callable[[str, list[Any]], None], records: Iterable[AuditRecord], last: ChainLink
 ) -> ChainLink:
-    """Write records after the `last` stored one, and return the new end of the chain."""
-    number, before = last
+    """Write records after the `last` stored one, and return the new end of the chain.
+
+    `change_many` executes a named query once for each row of arguments.
+    """
+    number, last_hash = last
     rows, texts = [], []
     for record, text in map(split_text, records):
         number += 1
         if text is not None:
             texts.append((number, record.run, text))
-        before = chained(before, number, record)
-        rows.append((number, *record, before))
+        last_hash = chained(last_hash, number, record)
+        rows.append((number, *record, last_hash))
     change_many("add_audit", rows)
     if texts:
         change_many("add_audit_text", texts)
-    return ChainLink(number, before)
+    return ChainLink(number, last_hash)
 
 
-def chained(previous: str, number: int, record: AuditRecord) -> str:
-    """Return the hash of a record, which covers the hash of the previous one."""
-    return hashlib.sha256(encode([previous, number, *record]).encode()).hexdigest()
+def chained(previous_hash: str, number: int, record: AuditRecord) -> str:
+    """Return the hash of a record, which also covers its number and the hash of the previous record."""
+    return hashlib.sha256(encode([previous_hash, number, *record]).encode()).hexdigest()
 
 
 def first_altered(rows_of: Callable[[str], Iterable[tuple[Any, ...]]]) -> int | None:
@@ -173,12 +208,12 @@ def first_altered(rows_of: Callable[[str], Iterable[tuple[Any, ...]]]) -> int | 
     Args:
         rows_of: iterates over the rows of a named query.
     """
-    found = _first_break(rows_of("whole_audit")), _first_altered_text(rows_of("whole_audit_texts"))
-    return min((number for number in found if number is not None), default=None)
+    first_numbers = _first_break(rows_of("whole_audit")), _first_altered_text(rows_of("whole_audit_texts"))
+    return min((number for number in first_numbers if number is not None), default=None)
 
 
 def _first_altered_text(rows: Iterable[tuple[Any, ...]]) -> int | None:
-    """Return the first record whose text was changed, or is missing although its run exists."""
+    """Return the number of the first record whose text was changed, or is missing although its run still exists."""
     number = 0
     try:
         for number, detail, text, has_run in rows:
@@ -190,21 +225,22 @@ def _first_altered_text(rows: Iterable[tuple[Any, ...]]) -> int | None:
 
 
 def _first_break(rows: Iterable[tuple[object, ...]]) -> int | None:
-    previous, expected = "", 1
+    """Return the number at which the hash chain first breaks; None if it is intact."""
+    previous_hash, expected_number = "", 1
     try:
-        for number, *columns, stored in rows:
+        for number, *columns, stored_hash in rows:
             record = AuditRecord._make(columns)
-            if number != expected or chained(previous, expected, record) != stored:
-                return expected
-            previous, expected = str(stored), expected + 1
+            if number != expected_number or chained(previous_hash, expected_number, record) != stored_hash:
+                return expected_number
+            previous_hash, expected_number = str(stored_hash), expected_number + 1
     except (UnicodeDecodeError, CorruptDatabaseError):
-        return expected  # the row has bytes that are not valid text
+        return expected_number  # the row has bytes that are not valid text
     return None
 
 
 def entry_of_row(row: tuple[Any, ...]) -> AuditEntry:
     """Return the wire model of a row with the `AUDIT_COLUMNS`."""
-    number, at, by, via, action, run, request, detail, hashed, text = row
+    number, at, by, via, action, run, request, detail, record_hash, text = row
     return AuditEntry(
         number=number,
         at=to_datetime(at),
@@ -214,12 +250,15 @@ def entry_of_row(row: tuple[Any, ...]) -> AuditEntry:
         run_id=run,
         request_id=request,
         detail=_with_text(decode_or(detail, dict, {"damaged": True}), text),
-        hash=hashed,
+        hash=record_hash,
     )
 
 
 def _with_text(detail: dict[str, Any], text: str | None) -> dict[str, Any]:
-    """Return the details of a record with its text in place of the digest, or with the reason why that is missing."""
+    """Return a record's details with its text in place of the text's digest.
+
+    If the text was deleted or does not match the digest, the details get the flag ``erased`` or ``damaged`` instead.
+    """
     digest = detail.pop(_TEXT_DIGEST, None)
     if digest is None:
         return detail

@@ -1,4 +1,9 @@
-"""Callback URLs: a service that a step calls posts its answer there, and it becomes a message to the run."""
+"""Builds callback URLs, through which an external service sends a message to a run.
+
+A step passes such a URL to a slow service. The service later posts its result there, and the server delivers that as a
+message. The URL contains a token that is derived from a secret in the database, so the service needs no account, and
+nothing has to be stored for each URL.
+"""
 
 from __future__ import annotations
 
@@ -10,22 +15,23 @@ from osprotocol._store.reader import Reader
 from osprotocol.errors import NotSupportedError
 
 ADDRESS, SECRET = "address", "callback-secret"
-"""Settings: the server's last known address, and the secret from which callback URLs and its Web Push key derive."""
+"""The names of two settings that the server stores: its last known address, and the secret from which the tokens of
+callback URLs and its Web Push key derive."""
 
 
 def url_for(reader: Reader, key: str, name: str) -> str:
-    """Return the URL that accepts a message for the runs that wait for a key.
+    """Return the URL that sends a message to the runs that wait for the given message key and name.
 
     Raises:
-        NotSupportedError: no server has served this database yet.
+        NotSupportedError: no server has served this database yet, so its address is unknown.
     """
-    found = [reader.rows("find_setting", (setting,)) for setting in (ADDRESS, SECRET)]
-    if not all(found):
+    setting_rows = [reader.rows("find_setting", (setting,)) for setting in (ADDRESS, SECRET)]
+    if not all(setting_rows):
         raise NotSupportedError("callback_url()", "embedded", "start 'osp serve' on this database to receive the call")
-    (((address,),), ((secret,),)) = found
+    (((address,),), ((secret,),)) = setting_rows
     return f"{address}/webhooks/runs/{quote(key, safe='')}/{quote(name, safe='')}?token={token_of(secret, key, name)}"
 
 
 def token_of(secret: str, key: str, name: str) -> str:
-    """Return the token that authenticates a callback URL."""
+    """Return the token that authenticates the callback URL for a message key and name."""
     return hmac.new(secret.encode(), f"{key}\n{name}".encode(), hashlib.sha256).hexdigest()

@@ -1,4 +1,9 @@
-"""The rows of the table ``checkpoints``: how far the unfinished steps have got."""
+"""Reads and writes the table ``checkpoints``, which records how far unfinished steps have got.
+
+A *checkpoint* is a value that a long step saves, so that its next try can continue from there. Frequent saves would
+fill the journal, so each checkpoint is one row that is overwritten. The row is stored under the step's idempotency key,
+where a retry of the run also finds it. This module does not decide whether a stored checkpoint is still valid.
+"""
 
 from __future__ import annotations
 
@@ -10,13 +15,14 @@ from osprotocol._store.transaction import Transaction
 
 
 class CheckpointOwner(NamedTuple):
-    """The call of a step, as its checkpoint describes it.
+    """The call of a step that a checkpoint belongs to. A later call is compared with it before it gets the value.
 
     Attributes:
-        step_key: its idempotency key.
-        step: its name.
-        arguments: its fingerprint, with the names of its arguments, as in the column ``digest`` of the journal.
-        defaults: JSON of the digests of the default values that it uses, by parameter.
+        step_key: the call's idempotency key.
+        position: the call's position in the run.
+        step: the step's name.
+        arguments: the call's fingerprint, with the names of its arguments, as in the journal's column ``digest``.
+        defaults: JSON of the digests of the default values that the call uses, by parameter.
     """
 
     step_key: str
@@ -27,13 +33,14 @@ class CheckpointOwner(NamedTuple):
 
 
 class CheckpointRow(NamedTuple):
-    """A stored checkpoint. The fields of `CheckpointOwner` say whose it is.
+    """A stored checkpoint. The fields that it shares with `CheckpointOwner` identify its step call.
 
     Attributes:
-        call_key: the idempotency key of an agent's tool call, of which one step may have several; otherwise empty.
-        run, epoch: of the claim that stored it.
+        call_key: the idempotency key of an agent's tool call, of which one step may have several; empty for the step's
+            own checkpoint.
+        run, epoch: the key of the run that stored the checkpoint, and the epoch of that run's claim.
         event: the number of that run's newest event at the time.
-        value: its JSON.
+        value: JSON of the saved value.
     """
 
     step_key: str
@@ -50,29 +57,40 @@ class CheckpointRow(NamedTuple):
 
 
 def checkpoints_of_step(reader: Reader, step_key: str) -> list[CheckpointRow]:
-    """Return what is stored under the idempotency key of a step, whichever run has stored it."""
+    """Return the checkpoints under a step's idempotency key, whichever run has stored them."""
     return list(map(CheckpointRow._make, reader.query("checkpoints_of_step", step_key)))
 
 
 def checkpoints_of_run(reader: Reader, run: int) -> list[CheckpointRow]:
-    """Return what the steps of a run have stored, whether or not it is still valid."""
+    """Return the checkpoints that the run with a key has stored, whether or not they are still valid."""
     return list(map(CheckpointRow._make, reader.rows_for_display("checkpoints_of_run", (run,))))
 
 
 def put_checkpoints(
-    transaction: Transaction, run: int, epoch: int, owner: CheckpointOwner, value_by_key: Mapping[str, str], at: int
+    transaction: Transaction,
+    run: int,
+    epoch: int,
+    owner: CheckpointOwner,
+    value_by_key: Mapping[str, str],
+    saved_at: int,
 ) -> None:
-    """Store the checkpoints of a step, unless the claim with that epoch has lost its run."""
+    """Store the checkpoints of a step. Do nothing if the claim with that epoch no longer owns the run.
+
+    `value_by_key` has the JSON of each value by its `CheckpointRow.call_key`.
+    """
     state = transaction.state_if_any(run)
     if state is None or not state.is_owned(epoch):
         return
-    common = {**owner._asdict(), "run": run, "epoch": epoch, "event": state.event, "saved_at": at}
-    rows = [CheckpointRow(**common, call_key=key, value=value) for key, value in sorted(value_by_key.items())]
+    shared_fields = {**owner._asdict(), "run": run, "epoch": epoch, "event": state.event, "saved_at": saved_at}
+    rows = [CheckpointRow(**shared_fields, call_key=key, value=value) for key, value in sorted(value_by_key.items())]
     transaction.change_many("put_checkpoint", rows)
 
 
 def delete_checkpoints(transaction: Transaction, run: int, epoch: int, step_key: str | None) -> None:
-    """Delete the checkpoints of a step, or with None all of the run, unless the claim with that epoch has lost it."""
+    """Delete the checkpoints of a step, or all those of the run if `step_key` is None.
+
+    Do nothing if the claim with that epoch no longer owns the run.
+    """
     state = transaction.state_if_any(run)
     if state is None or not state.is_owned(epoch):
         return

@@ -1,4 +1,8 @@
-"""Webhooks as consumers of the journal: pruning must keep the events that they have not read yet."""
+"""Outgoing webhooks as consumers of the journal, so that pruning keeps the events that they have not read yet.
+
+Each webhook reads the events of all runs in order, and has a cursor that says how far it has got. Code that deletes
+runs or old chapters checks `has_unread_events` first, because a deleted event would never be delivered.
+"""
 
 from __future__ import annotations
 
@@ -15,18 +19,21 @@ from osprotocol.protocol.events import EventType
 RETENTION_US: Final = 30 * 86_400 * US_PER_S
 """How long the unread events of a disabled webhook are kept, and how long an abandoned delivery stays listed."""
 _EVENT_TYPES: Final = frozenset(get_args(EventType)) - {"runs.deleted"}
+"""The event types to which a webhook can subscribe."""
 
 
 class Webhook(NamedTuple):
-    """A row of ``webhooks``.
+    """A row of the table ``webhooks``: an outgoing webhook and the state of its deliveries.
 
     Attributes:
-        events: JSON list of the event patterns that it subscribes to.
+        events: a JSON list of the event patterns that it subscribes to, such as ``run.*``.
         private: whether its URL may be in the server's own network.
-        old_secret: also signs deliveries, until `old_until`.
-        cursor: the last event that was read for it; the column ``place``.
-        failures: consecutive failed tries since `failing_since`.
+        secret: signs the deliveries.
+        old_secret, old_until: the previous secret, and the instant until which that also signs deliveries.
+        cursor: the journal id of the last event that was read for it. The column is called ``place``.
+        failures, failing_since: how many tries in a row have failed, and since when.
         next_at: no try is made before this instant.
+        off_at, off_reason: when and why it was disabled; None while it is enabled.
     """
 
     name: str
@@ -46,7 +53,7 @@ class Webhook(NamedTuple):
 
     @property
     def event_types(self) -> frozenset[str]:
-        """The event types that match its patterns."""
+        """The event types that match the webhook's patterns."""
         return _subscribed_types(self.events)
 
 
@@ -65,11 +72,16 @@ def _subscribed_types(patterns_json: str) -> frozenset[str]:
 def active_consumers(transaction: Transaction) -> list[Webhook]:
     """Return the webhooks whose unread events are kept: all but those disabled for `RETENTION_US` or longer."""
     webhooks = map(Webhook._make, transaction.rows("all_webhooks"))
-    return [one for one in webhooks if one.off_at is None or transaction.now - one.off_at < RETENTION_US]
+    return [
+        webhook for webhook in webhooks if webhook.off_at is None or transaction.now - webhook.off_at < RETENTION_US
+    ]
 
 
 def has_unread_events(transaction: Transaction, run: int, consumers: Sequence[Webhook], before: int = ALL_ROWS) -> bool:
-    """Return whether a consumer still has to read an event of a run, among the run's events `before` the given one."""
+    """Return whether a run has an event that one of the webhooks subscribes to and has not read yet.
+
+    `run` is the run's key. Only events with a number below `before` count.
+    """
     for webhook in consumers:
         unread = transaction.rows("types_of_run_since", run, webhook.cursor, before)
         if any(kind in webhook.event_types for (kind,) in unread):

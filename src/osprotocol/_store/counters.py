@@ -1,4 +1,8 @@
-"""`StoreCounters`: lets the engine ask whether something has happened to the database since it last looked."""
+"""`StoreCounters`: lets the engine find out whether something has happened to the database since it last checked.
+
+The store notices commits, deletions and failovers on several threads. It only counts them, and code on the event loop
+reacts when it sees that a count has changed.
+"""
 
 from __future__ import annotations
 
@@ -38,5 +42,5 @@ class StoreCounters:
 
     def count_failover(self, *, has_lost_events: bool) -> None:
         if has_lost_events:
-            self.lossy_failovers += 1  # first: an observer looks at it when it sees `failovers` change
+            self.lossy_failovers += 1  # Count this first, because an observer reads it when it sees `failovers` change.
         self.failovers += 1

@@ -1,4 +1,8 @@
-"""`Database`: reads, writes and change notifications for code that works on the database without running workflows."""
+"""`Database`: reads, writes and change notifications for code that uses the database without running workflows.
+
+The server's services (accounts, webhooks, notifications and incidents) keep their data in the same database as the
+runs. This class gives them access to it without exposing the engine.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +24,11 @@ from osprotocol.engine import acting
 T = TypeVar("T")
 
 _OBSERVE_WORKERS_S = 600.0
+"""How long the store keeps observing the workers' heartbeats after a call of `Database.observe_workers`."""
 
 
 async def _no_log(at_least: int) -> int:
+    """Return 0. This is `Database.measure_log` for a database without a log file to measure."""
     return 0
 
 
@@ -33,9 +39,10 @@ class Database:
     Attributes:
         clock: the engine's clock.
         ids: the engine's source of ids and random numbers. Tests seed it, so its values can be reproducible.
-        subscribe: sets the given event after every commit of any process. Returns a function that unsubscribes.
+        subscribe: arranges for the given event to be set after every commit of any process, and returns a function that
+            unsubscribes.
         wake_subscribers: sets the events of this process's subscribers now.
-        measure_log: the engine's part of `held_log_bytes`.
+        measure_log: does the measuring for `held_log_bytes`. `connect` sets it for SQLite.
     """
 
     _store: Store
@@ -53,15 +60,24 @@ class Database:
         return self._store.path
 
     def observe_workers(self) -> Callable[[int], bool]:
-        """Return whether the worker with a key is alive. Only an observer sees that a heartbeat has stopped."""
+        """Start observing the workers' heartbeats, and return a function that says whether a worker is alive.
+
+        The function takes the worker's key. On PostgreSQL, a process notices that a heartbeat has stopped only after it
+        has observed that worker for a while.
+        """
         self._store.follow(_OBSERVE_WORKERS_S)
         return self._store.liveness.is_alive
 
     async def held_log_bytes(self, at_least: int) -> int:
-        """Return how much of SQLite's write-ahead log a reader holds; 0 if it is less than that, or unknown."""
+        """Return how many bytes of SQLite's write-ahead log a long read keeps from being copied to the database.
+
+        The result is 0 if the amount is below `at_least`, or cannot be measured.
+        """
         held = 0
-        with self._writer.errors.guard("cannot measure the write-ahead log"):  # other incidents must still show
-            self._store.check_file()  # or the old log would be copied into the file that has replaced the database
+        # This is one check among many for incidents, and its failure must not hide the others.
+        with self._writer.errors.guard("cannot measure the write-ahead log"):
+            # Measuring copies the log into the database's file, so first make sure that the file has not been replaced.
+            self._store.check_file()
             held = await self.measure_log(at_least)
         return held
 
@@ -70,7 +86,11 @@ class Database:
         return await self._readers.read(query)
 
     async def read_small(self, query: Callable[[Reader], T], needs: Sequence[Need] | None = None) -> T:
-        """Run a function that reads a few rows: on the event loop where that takes microseconds, else as `read`."""
+        """Run a function that reads a few rows: directly on the event loop for SQLite, and otherwise like `read`.
+
+        Passing `needs`, the queries that are known in advance, lets the read share its round trips with other reads.
+        The function may then be interrupted and started again, so it must change nothing before its last query.
+        """
         return await self._readers.read_small(query, needs)
 
     async def rows(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
@@ -78,15 +98,15 @@ class Database:
         return await self._readers.read_small(lambda reader: reader.rows(query, arguments), needs=())
 
     async def write(self, change: Callable[[Transaction], T]) -> T:
-        """Run a function in a transaction, as the caller's `acting` person, and wait until it is synced.
+        """Run a function in a transaction, wait until the commit is synced to disk, and return the result.
 
-        If the function raises, its writes are rolled back.
+        The function sees the caller's `acting` person. If the function raises, its writes are rolled back.
         """
         self._store.check_usable()
         actor = acting.get()
 
         def in_savepoint(transaction: Transaction) -> T:
-            # The commit runs in the context of the task that opened the batch, or in a thread.
+            # Pass the actor on explicitly: the commit runs in the context of another task, or on a thread.
             token = acting.set(actor)
             try:
                 # The batch is shared: a function that raises after it wrote must undo only its own writes.
@@ -99,7 +119,11 @@ class Database:
         return await self.commit(in_savepoint)
 
     async def commit(self, change: Callable[[Transaction], T]) -> T:
-        """As `write`, without a savepoint or an acting person: for background work that rejects nothing."""
+        """Run a function in a transaction like `write`, but without a savepoint or an acting person.
+
+        This is for background work that rejects nothing: if the function raises, the SQL that it has executed is not
+        undone.
+        """
         return await self._writer.execute(change, force_sync=True)
 
     def write_later(self, change: Callable[[Transaction], object]) -> None:

@@ -1,4 +1,12 @@
-"""What becomes of decisions that the code does not act on: a rejection outlasts retries, an unused answer is noted."""
+"""Keeps people's decisions from being lost when the code does not act on them.
+
+A rejection must outlast retries. Otherwise a retry would ask again, and a timeout with ``auto_approve`` could approve
+what a person has rejected. So an approval that repeats a rejected one gets a *veto*: a note in its message that says
+who rejected it, and that only a vote can approve it.
+
+An answer may also come too late, when the code no longer waits for it. The request and the run's log then get a note,
+so that nobody believes that the answer took effect.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +29,10 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
 
 KINDS: Final = ("approval", "input")
+"""The kinds of requests that the code asks people to decide."""
 EarlierPositions: TypeAlias = Callable[[int, str], Sequence[str]]
-"""Given the key of a run and a position, returns where that operation was before a retry began its saga again."""
+"""A function that takes a run's key and a position, and returns the positions that the same operation had before
+retries began its saga again."""
 
 
 def open_approval(
@@ -32,87 +42,113 @@ def open_approval(
     is_kept: Callable[[str], bool] = lambda _: False,
     earlier_positions: EarlierPositions = lambda run, position: (),
 ) -> Decision:
-    """Open an approval. If it repeats a rejected one, it names the rejection, and its timeout does not approve.
+    """Open an approval, with a veto if it repeats a rejected one, and return the decision.
 
-    `is_kept` says by its id whether the run has replayed a rejection, and so does not repeat that request.
+    An approval counts as a repetition if an earlier try of the same work had one with the same prompt or position. For
+    example, "Refund $20?" repeats a rejected "Refund $25?" at the same position. If that guess is wrong, the approval
+    only loses its ``auto_approve`` and shows the note.
+
+    Args:
+        transaction: the transaction.
+        key: the run's key.
+        command: the approval to open.
+        is_kept: given the id of a rejected request, returns whether the run has replayed that rejection. The new
+            approval is then a further question, and not a repetition.
+        earlier_positions: finds the positions that an operation had in earlier tries of its saga.
     """
     positions = () if command.position is None else (command.position, *earlier_positions(key, command.position))
     for run in _earlier_tries(transaction, transaction.state(key), earlier_positions):
-        for one in map(RequestState._make, reversed(transaction.rows("vetoes_of_run", run, LIKE_VETO))):
-            is_same = one.prompt == command.prompt or one.position in positions
-            if is_same and not is_kept(one.id) and _is_current(transaction, one):
-                return transaction.apply(key, command._replace(auto_approve=False, message=_veto_text(one)))
+        for earlier in map(RequestState._make, reversed(transaction.rows("vetoes_of_run", run, LIKE_VETO))):
+            is_same = earlier.prompt == command.prompt or earlier.position in positions
+            if is_same and not is_kept(earlier.id) and _is_current(transaction, earlier):
+                return transaction.apply(key, command._replace(auto_approve=False, message=_veto_text(earlier)))
     return transaction.apply(key, command)
 
 
 def _earlier_tries(transaction: Transaction, state: RunState, earlier_positions: EarlierPositions) -> list[int]:
-    """Return the runs that may have done what a run does now, newest first. That includes its own earlier attempts."""
-    found = {state.key} if state.attempt > 1 else set()
+    """Return the keys of the runs that may have done the same work before, newest first.
+
+    They are the run itself if it has had an earlier attempt, its originals, retries and forks, and for a child run the
+    children that the same call started in earlier tries of the parent.
+    """
+    run_keys = {state.key} if state.attempt > 1 else set()
     if state.is_copied:
-        found |= set(transaction.keys("runs_from_or_of_seed", state.seed)) - {state.key}
+        run_keys |= set(transaction.keys("runs_from_or_of_seed", state.seed)) - {state.key}
     if state.parent is not None:
         parents = _earlier_tries(transaction, transaction.state(state.parent), earlier_positions)
-        earlier = earlier_positions(state.parent, state.position) if parents and state.position else ()
-        for parent, position in product(parents, (state.position, *earlier)):
-            found.update(transaction.keys("children_of_call", parent, state.workflow, position, state.input_digest))
-    return sorted(found, reverse=True)
+        former_positions = earlier_positions(state.parent, state.position) if parents and state.position else ()
+        for parent, position in product(parents, (state.position, *former_positions)):
+            run_keys.update(transaction.keys("children_of_call", parent, state.workflow, position, state.input_digest))
+    return sorted(run_keys, reverse=True)
 
 
 def _is_current(transaction: Transaction, request: RequestState) -> bool:
-    """Return whether a request is a gate, or belongs to the last chapter of its run."""
+    """Return whether a request is a gate (opened from outside the code), or belongs to its run's last chapter."""
+    # A request's id ends in the number of the event that opened it. An older request may have been carried over.
     is_new = request.position is None or int(request.id.rpartition("-")[2]) > transaction.state(request.run).chapter
     return is_new or request.id in requests_in(transaction.journal(request.run))
 
 
 def _veto_text(request: RequestState) -> str | None:
+    """Return the message for an approval that repeats `request`, which was rejected or has a veto itself."""
     if request.status != "rejected":
         return with_problem(request.message, None)
-    votes = [one for one in decode(request.responses) if not one["approved"]]
-    names, reasons = ", ".join(one["by"] for one in votes), "; ".join(filter(None, (one["reason"] for one in votes)))
+    rejections = [vote for vote in decode(request.responses) if not vote["approved"]]
+    names, reasons = (
+        ", ".join(vote["by"] for vote in rejections),
+        "; ".join(filter(None, (vote["reason"] for vote in rejections))),
+    )
     return veto_after_rejection(request.id, names, reasons)
 
 
 def has_veto(transaction: Transaction, key: int) -> bool:
-    """Return whether a run's family has a request that, when it is repeated, its timeout may no longer approve."""
+    """Return whether a run or a descendant has a request whose repetition would lose its ``auto_approve``.
+
+    That is a rejected request with ``auto_approve``, or a request that already has a veto.
+    """
     family = transaction.keys("family", key)
     transaction.prefetch("requests_of_run", ((run,) for run in family))
     return any(
-        one.status == "rejected" if one.auto_approve else parse_notice(one.message).veto
+        request.status == "rejected" if request.auto_approve else parse_notice(request.message).veto
         for run in family
-        for one in transaction.requests(run)
+        for request in transaction.requests(run)
     )
 
 
 def requests_in(events: Iterable[Event]) -> dict[str, bool]:
-    """Return the ids of a chapter's requests, each with whether its outcome was delivered to the code."""
-    found, id_by_position = dict[str, bool](), dict[str | None, str]()
+    """Return whether the code has received the outcome of each request in a chapter's events, by request id."""
+    is_read_by_id, id_by_position = dict[str, bool](), dict[str | None, str]()
     for event in events:
         if event.type in ("request.opened", "request.reused", "request.carried"):
             request_id = id_by_position[event.position] = decode(event.value)["requestId"]
-            found[request_id] = False
+            is_read_by_id[request_id] = False
         elif event.type == "request.completed" and event.position in id_by_position:
-            found[id_by_position[event.position]] = True
-    return found
+            is_read_by_id[id_by_position[event.position]] = True
+    return is_read_by_id
 
 
 def _is_answered(request: RequestState) -> bool:
+    """Return whether a request is an approval or input that the code opened and people have decided."""
     return request.kind in KINDS and request.status in DECIDED_BY_PEOPLE and request.position is not None
 
 
 def note_unused(transaction: Transaction, key: int, request_id: str) -> None:
-    """If people have decided a request that the code will not read, say so once, on it and in the run's log."""
+    """Note that the code will not read a request's answer, on the request and in the run's log.
+
+    Do nothing if people have not decided the request, or if it already has the note.
+    """
     state = transaction.state(key, request_id)
     for request in state.requests:
         if request.id == request_id and _is_answered(request) and not parse_notice(request.message).is_unused:
-            unused = Notice(is_unused=True).text
-            names = ", ".join(one["by"] for one in decode(request.responses))
-            text = f"request {request.id} was {request.status} by {names}, but {unused}"
-            transaction.annotate(request, unused)
+            notice = Notice(is_unused=True).text
+            names = ", ".join(response["by"] for response in decode(request.responses))
+            text = f"request {request.id} was {request.status} by {names}, but {notice}"
+            transaction.annotate(request, notice)
             transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt))
 
 
 def note_used(transaction: Transaction, request_id: str) -> None:
-    """Take back `note_unused`, because a retry has read the answer."""
+    """Remove the note that `note_unused` has put on a request, because a retry has read the answer after all."""
     for request in map(RequestState._make, transaction.rows("request_by_id", request_id)):
         if parse_notice(request.message).is_unused:
             text, state = f"a retry has used the answer to request {request.id}", transaction.state(request.run)
@@ -122,14 +158,19 @@ def note_used(transaction: Transaction, request_id: str) -> None:
 
 def withdraw(transaction: Transaction, key: int, command: c.Withdraw) -> None:
     """Withdraw the request at a position. If it is already decided, note that its answer was not used."""
-    known = [one for one in transaction.state(key).requests if one.position == command.position]
+    loaded_requests = [
+        candidate for candidate in transaction.state(key).requests if candidate.position == command.position
+    ]
     transaction.apply(key, command)
-    for request in known[-1:] or map(RequestState._make, transaction.rows("request_at", key, command.position)):
+    # A request that is already closed may not be part of the run's state, and must then be read.
+    for request in loaded_requests[-1:] or map(
+        RequestState._make, transaction.rows("request_at", key, command.position)
+    ):
         note_unused(transaction, key, request.id)
 
 
 def note_unread(transaction: Transaction, ended: Sequence[RunState]) -> None:
-    """Note the answers that some runs have ended without."""
+    """Call `note_unused` for each answer that the given runs have not read before they ended."""
     transaction.prefetch("requests_of_run", ((state.key,) for state in ended))
     transaction.for_each(_note_unread, ended)
 
@@ -139,5 +180,6 @@ def _note_unread(transaction: Transaction, state: RunState) -> None:
         answered = list(filter(_is_answered, transaction.requests(state.key)))
         is_read_by_id = requests_in(transaction.journal(state.key)) if answered else {}
         for request in answered:
+            # A request that is not in the last chapter counts as read.
             if not is_read_by_id.get(request.id, True):
                 note_unused(transaction, state.key, request.id)

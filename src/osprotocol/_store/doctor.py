@@ -1,4 +1,8 @@
-"""What `osp doctor` shares between the stores: `Finding`, and the check of large values."""
+"""The parts of `osp doctor` that both stores share: the type of its results, and the check of large values.
+
+A *large value* is a value over 64 KiB, which is stored in several rows (its parts) under the SHA-256 digest of its
+content.
+"""
 
 from __future__ import annotations
 
@@ -28,22 +32,25 @@ class Finding:
 
 
 def not_checked(check: str, reason: object) -> Finding:
-    """Return the finding of a check that could not run."""
+    """Return the ``bad`` finding for a check that could not run."""
     return Finding(check, "bad", f"not checked: {reason}")
 
 
 def examine_values(rows: Callable[..., list[tuple[Any, ...]]]) -> Finding:
-    """Verify the digest of every large value, reading one part at a time. `rows` runs the named queries."""
+    """Verify the digest of every large value, and return the finding. Only one part is in memory at a time.
+
+    `rows` returns the rows of a named query, given its name and arguments.
+    """
     [(count, size)] = rows("count_values")
-    after, damaged = "", list[str]()
-    while found := rows("next_value", after):
-        after = scalar(found)
-        read, part = sha256(), 0
-        while data := rows("value_part", after, part):
-            read.update(scalar(data))
+    digest, damaged = "", list[str]()
+    while next_rows := rows("next_value", digest):
+        digest = scalar(next_rows)
+        hasher, part = sha256(), 0
+        while part_rows := rows("value_part", digest, part):
+            hasher.update(scalar(part_rows))
             part += 1
-        if read.hexdigest() != after:
-            damaged.append(after)
+        if hasher.hexdigest() != digest:
+            damaged.append(digest)
     if damaged:
         advice = "runs that need them stop; restore a backup made with 'osp backup'"
         return Finding("values", "bad", f"{len(damaged)} of {count} large values are damaged; {advice}")

@@ -1,4 +1,8 @@
-"""`ForkGuard`: keeps a forked child from using the connections of its parent."""
+"""`ForkGuard`: keeps a forked child from using the database connections of its parent.
+
+A child inherits the parent's sockets and file descriptors, and using or closing them would break the parent's
+connections. So each store creates a guard, and checks it before it touches a connection.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +10,7 @@ from osprotocol._foundation.platform import after_any_fork, notice_fork
 from osprotocol.errors import ForkedProcessError
 
 _forks = 0
+"""How many forks lie between the process that imported this module and the current one."""
 
 
 def _forked() -> None:
@@ -18,22 +23,23 @@ after_any_fork(_forked)
 
 
 class ForkGuard:
-    """Remembers the process that created it."""
+    """Detects whether the current process is the one that created this object."""
 
     def __init__(self) -> None:
+        # A fork from C code skips Python's hooks, so count any such fork first.
         notice_fork()
         self._forks = _forks
 
     @property
     def is_here(self) -> bool:
-        """Whether this is still that process."""
+        """Whether the current process is the one that created the guard."""
         return self._forks == _forks
 
     def check(self) -> None:
-        """Check that this is still that process.
+        """Check that the current process is the one that created the guard.
 
         Raises:
-            ForkedProcessError: it is a forked child.
+            ForkedProcessError: the current process is a forked child of that one.
         """
         if self._forks != _forks:
             raise ForkedProcessError()

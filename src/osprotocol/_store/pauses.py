@@ -1,4 +1,8 @@
-"""Paused queues and workflows. They are one setting, so pausing changes no run, however many wait."""
+"""Stores which queues and workflows are paused, and finds the pause that holds a run.
+
+All pauses together are one row of the table ``settings``. So pausing or resuming changes no run, however many are
+waiting. Each worker reads the setting, and skips the runs that it holds.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +21,9 @@ from osprotocol.engine import Acting
 from osprotocol.protocol._pauses import PauseKind
 
 CONFIRMED = " pauses"
-"""The key under which a worker stores the `Pauses.version` that it obeys, in the JSON object of its column ``accepts``.
-
-The other keys there are names of workflows, and the leading space keeps this one apart. Older releases read it too."""
+"""The key under which a worker reports the `Pauses.version` that it obeys, in the JSON object of its column
+``accepts``. The other keys there are names of workflows, and the leading space keeps this one apart. Older releases
+read it too."""
 
 
 class Pause(NamedTuple):
@@ -53,11 +57,11 @@ class Pauses(dict[tuple[PauseKind, str], Pause]):
 
     @property
     def version(self) -> str | None:
-        """Identifies this set of pauses; None if it is empty."""
+        """A digest that identifies this set of pauses; None if nothing is paused."""
         return digest(self.text.encode()) if self and self.text else None
 
     def holding(self, workflow: str, queue: str) -> Pause | None:
-        """Return the pause that holds a workflow's runs in a queue: the workflow's, else the queue's, else None."""
+        """Return the pause of a workflow, or else that of a queue; None if neither is paused."""
         return self.get(("workflow", workflow)) or self.get(("queue", queue))
 
     def find_paused(
@@ -73,6 +77,8 @@ class Pauses(dict[tuple[PauseKind, str], Pause]):
         if not self:
             return None  # without loading any ancestor
         for candidate in chain((run,), ancestors(run, load)):
+            # The queue that the start chose comes first, then what the code declares now, then what the run's labels
+            # say that it declared.
             queue = (
                 candidate.queue
                 or declared_queue(candidate.workflow)
@@ -84,16 +90,25 @@ class Pauses(dict[tuple[PauseKind, str], Pause]):
         return None
 
     def unpaused(self, kind: PauseKind, names: Iterable[str]) -> list[str]:
-        """Return the names of those of some queues or workflows that are not paused."""
+        """Return the given names of queues or workflows, without those that are paused."""
         return [name for name in names if (kind, name) not in self]
 
 
 def store_pause(
-    transaction: Transaction, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str, who: Acting | None
+    transaction: Transaction,
+    kind: PauseKind,
+    name: str,
+    paused: bool,
+    reason: str | None,
+    by: str,
+    actor: Acting | None,
 ) -> bool:
-    """Pause or resume, with an audit record. Return whether that is a change."""
+    """Pause or resume a queue or workflow, with an audit record, and return whether anything changed.
+
+    `by` is the name that is stored with the pause. `actor` is the person for whom a server acts, if any.
+    """
     transaction.lock("pauses")
-    transaction.check_reply(who)
+    transaction.check_reply(actor)
     pauses = Pauses(scalar(transaction.rows("pauses")))
     if ((kind, name) in pauses) == paused:
         return False
@@ -101,8 +116,9 @@ def store_pause(
         pauses[kind, name] = Pause(kind, name, transaction.now, by, reason)
     else:
         del pauses[kind, name]
+    # Drop the transaction's cache of the pauses, which is out of date.
     transaction.paused_runs = None
     detail = {kind: name, "reason": reason} if reason else {kind: name}
-    transaction.audit(f"{kind}.{'pause' if paused else 'resume'}", who, None, detail, by=by)
+    transaction.audit(f"{kind}.{'pause' if paused else 'resume'}", actor, None, detail, by=by)
     transaction.execute("put_pauses", encode([list(pause) for pause in sorted(pauses.values())]))
     return True

@@ -1,4 +1,7 @@
-"""The published state of a run: for each name, its newest event."""
+"""Reads the state that a run has published: named values that clients can read while it runs.
+
+Each change of a value is an event in the run's journal, so the current state is the newest such event for each name.
+"""
 
 from __future__ import annotations
 
@@ -15,22 +18,34 @@ from osprotocol._values.redaction import SECRETS
 from osprotocol._values.type_metadata import metadata_for, notes_in, without_metadata
 
 PUBLISHED = "state.published"
+"""The type of the event that sets one name of a run's state."""
 
 
 def published_events(rows: Callable[..., list[tuple[Any, ...]]], key: int, before: int = ALL_ROWS) -> list[Event]:
-    """Return the stored events that made up a run's state before an event, by name."""
-    return sorted(map(event_in_journal_row, rows("published_events", key, before)), key=lambda one: one.name or "")
+    """Return the newest event for each name of a run's state, sorted by name.
+
+    `key` is the run's key. Only events with a number below `before` count.
+    """
+    return sorted(map(event_in_journal_row, rows("published_events", key, before)), key=lambda event: event.name or "")
 
 
 def read_state(reader: Reader, key: int) -> bytes:
-    """Return a run's state as a JSON object. Its annex has the notes of the values, and marks their secrets."""
+    """Return the published state of the run with a key, as a JSON object with a field for each name.
+
+    The type metadata of the values, which also marks their secrets, is combined into that of the object.
+    """
     fields, notes, secrets = [], {}, {}
-    events = [(one, large_value_in(one.value or "")) for one in reader.durable(published_events(reader.query, key))]
+    events = [
+        (published, large_value_in(published.value or ""))
+        for published in reader.durable(published_events(reader.query, key))
+    ]
     reader.prefetch("value_parts", ((large.digest,) for _, large in events if large))
     for event, large in events:
         text = str(value_in(event.value or "", "value")) if large is None else reader.value(large.digest).decode()
+        # Stored JSON is spliced in as text, without decoding it.
         fields.append(f"{encode(event.name)}:{without_metadata(text)}")
-        if found := notes_in(text):
-            notes[event.name], secrets[event.name] = found, found.pop(SECRETS, {})
+        if value_notes := notes_in(text):
+            # The marks of secrets move out of each value's notes, into one tree for the whole object.
+            notes[event.name], secrets[event.name] = value_notes, value_notes.pop(SECRETS, {})
     metadata = metadata_for({"fields": notes, SECRETS: {"properties": secrets}}) if notes else ""
     return f"{{{','.join(fields)}}}{metadata}".encode()

@@ -1,4 +1,10 @@
-"""Loads the named queries, and fills in their column lists from the fields of the state classes."""
+"""Loads the named SQL queries from the ``sql`` folders, and fills in their placeholders.
+
+All other code runs a query by its name. The queries in ``_store/sql`` work on both databases, and each store's own
+``queries.sql`` adds to them or overrides them. A placeholder such as ``{runs}`` stands for a shared condition, or for a
+column list that is derived from the fields of a state class, so that the two cannot drift apart. In a condition, the
+comment ``/* indexed */`` makes PostgreSQL use the partial index with that predicate.
+"""
 
 from __future__ import annotations
 
@@ -12,20 +18,27 @@ from osprotocol._lifecycle.schedules import NEWER, Schedule
 from osprotocol._lifecycle.state import DELETE_EVERY_US, MUTABLE_COLUMNS, REQUEST_COLUMNS, RUN_COLUMNS
 
 ALL_ROWS = 2**63 - 1
-"""The LIMIT that means no limit."""
+"""The largest 64-bit integer, as a LIMIT or an upper bound that excludes nothing."""
 DEATHS = "deaths & 1023"
-"""The count in the column ``deaths``. On PostgreSQL, its other bits hide a run from old workers: see version_8.sql."""
+"""SQL for the count in the column ``deaths``. On PostgreSQL, the column's other bits hide a run from old workers: see
+version_8.sql."""
 _LONG = ("payload", "schema", "answer")
-"""The large columns of a request, which not every query needs."""
+"""The large columns of a request. The placeholder ``{questions}`` selects NULL in their place."""
 _STEP_LIMIT_DUE_AT = "(SELECT due_at FROM step_limits WHERE due_at IS NOT NULL ORDER BY due_at LIMIT 1)"
+"""SQL for the earliest timer of any step's limit."""
 _LANE = "(workflow || coalesce(' ' || queue, ''))"
-"""Ready runs are indexed by workflow and by the queue of their start, so no claim reads another queue's backlog."""
+"""SQL for a run's *lane*: its workflow, and the queue that its start chose. Ready runs are indexed by lane, so that no
+claim reads another queue's backlog."""
 _MAY_EXPIRE = "/* indexed */ (expires_at IS NOT NULL) AND started_at IS NULL AND ended_at IS NULL"
+"""Whether a run has an expiry and has not begun yet."""
 _IS_KEPT = "/* indexed */ (keep_us IS NOT NULL) AND ended_at IS NOT NULL AND ended_at + keep_us > 0"
+"""Whether a run has ended and has a retention period (``keep=``). `_postgres/queries.py` searches for the text
+``keep_us > 0``."""
 _IS_READY = "{place} IS NOT NULL"
 _IS_READY_CHILD = f"{_IS_READY} AND parent IS NOT NULL"
 _READY_SINCE = "CASE WHEN ready_at = created_at - head_start - 1 THEN updated_at ELSE ready_at + head_start END"
-"""The ``ready_at`` of an answered run is only its place in the queue: see transition.py."""
+"""SQL for when a run became ready. ``ready_at`` is only a sort key: it is lowered by ``head_start``, and an answered
+run is queued at one microsecond before its creation (see `_lifecycle/transition.py`)."""
 IS_RETRYING = "r.retrying LIKE '[' || r.epoch || ',%' AND r.pause_at IS NULL"
 """Whether the unfinished run ``r`` is retrying: see _lifecycle/retries.py."""
 _STEP_WAITS_SINCE = f"""CASE WHEN r.format >= {STEP_LIMITS} AND r.ended_at IS NULL
@@ -34,10 +47,10 @@ THEN (SELECT min(since) FROM step_waits WHERE run = r.key AND reserved_until IS 
 _STEP_LIMIT_STATE = """l.name, l.runs, l.starts, l.per_ms, l.paused_until, l.due_at,
 (SELECT count(*) FROM step_slots WHERE line = l.line),
 (SELECT count(*) FROM step_waits WHERE line = l.line AND reserved_until >= l.due_at)"""
-"""The row ``l`` of ``step_limits`` in the order of the fields of `LimitState`."""
+"""The columns of the row ``l`` of ``step_limits``, in the order of the fields of `LimitState`."""
 _OUTLINE = f"""id, workflow, labels, status, started_at, cancel <> 'none', pause_at IS NOT NULL, {IS_RETRYING},
 attempt = 0 AND coalesce(wake_at, retry_at) IS NOT NULL, executing = 0 AND {_STEP_WAITS_SINCE} IS NOT NULL"""
-"""The run ``r`` in the order of the fields of `Outline`."""
+"""The columns of the run ``r``, in the order of the fields of `Outline`."""
 IN_PAST_CHAPTER = """EXISTS (
   SELECT 1 FROM runs p JOIN journal chapter ON chapter.run = p.key AND chapter.number = p.chapter
   JOIN journal started ON started.run = r.key AND started.number = 1
@@ -47,21 +60,22 @@ IN_PAST_CHAPTER = """EXISTS (
 _IS_UNPAUSED_CHILD = """/* indexed */ (parent IS NOT NULL) AND ended_at IS NULL AND status <> 'awaiting'
 AND NOT (status = 'pending' AND pause_at IS NOT NULL)
 AND NOT (children_paused_at IS NOT NULL AND owner IS NULL AND ready_at IS NULL)"""
-"""Whether a child is moving, was not paused before it began, and does not only wait for paused children of its own."""
+"""Whether a run is an unfinished child that is not ``awaiting``, was not paused before it began, and does not only wait
+for paused children of its own."""
 AUDIT_COLUMNS = "id, at, by, via, action, run, request, detail, hash, (SELECT text FROM audit_texts WHERE id = a.id)"
-"""The record ``a`` of the audit log, with its text."""
+"""The columns of the audit record ``a``, and its separately stored text, as `entry_of_row` reads them."""
 
 
 class Dialect(NamedTuple):
-    """The SQL fragments that differ between stores. `r` is the table of runs.
+    """The SQL fragments that differ between stores, for the queries that list views build. ``r`` is the table of runs.
 
     Attributes:
         runs: the columns of a run's current state.
-        has_label: whether a run has a label with a name and a value.
-        mentions: whether a pattern, given three times, matches one of the texts that people read, and not merely their
-            stored encoding.
-        in_value: whether a pattern matches the column ``value``.
-        pattern_of: returns the pattern for texts that contain the given one, ignoring case.
+        has_label: whether a run has a label. Its parameters are the label's name and value.
+        mentions: whether a search pattern matches a text that people see of a run, such as its id, a label or its
+            error, and not merely the JSON around that text. The pattern is passed three times.
+        in_value: whether a search pattern matches the column ``value``.
+        pattern_of: returns the search pattern for texts that contain the given text, ignoring case.
     """
 
     runs: str
@@ -79,32 +93,42 @@ def scalar(rows: Iterable[Sequence[Any]], default: Any = None) -> Any:
 
 
 def read_sql(package: str, name: str) -> str:
-    """Return the text of a file in the sql folder of a subpackage."""
+    """Return the text of a file in the ``sql`` folder of a subpackage, such as ``_sqlite``."""
     return files(f"osprotocol.{package}.sql").joinpath(name).read_text(encoding="utf-8")
 
 
 def read_queries(package: str, name: str) -> dict[str, str]:
     """Return query text by name, from a file in which ``-- name: x`` begins each query."""
-    found = re.findall(r"^-- name: (\w+)\n(.*?);$", read_sql(package, name), flags=re.MULTILINE | re.DOTALL)
-    return {name: query.strip() for name, query in found}
+    named_queries = re.findall(r"^-- name: (\w+)\n(.*?);$", read_sql(package, name), flags=re.MULTILINE | re.DOTALL)
+    return {name: query.strip() for name, query in named_queries}
 
 
 def runs_now(table: str, greatest: str) -> str:
-    """Return the columns of a run's current state. Step records do not update its row, so `event` is from the journal.
+    """Return the SQL column list of a run's current state, in the order of the fields of `RunState`.
 
-    `greatest` is the store's SQL function for the higher of two numbers.
+    A step's record does not update the run's row, so `event` is computed from the journal.
+
+    Args:
+        table: the name or alias of the table ``runs`` in the query.
+        greatest: the store's SQL function for the higher of two numbers.
     """
     newest = f"(SELECT coalesce(max(number), 0) FROM journal WHERE run = {table}.key)"  # noqa: S608 - fixed names
     computed = {"event": f"{greatest}({table}.event, {newest})", "deaths": f"{table}.{DEATHS}"}
     return ", ".join(computed.get(column, f"{table}.{column}") for column in RUN_COLUMNS)
 
 
-def load_queries(package: str, greatest: str, place: str = "ready_at", instr: str = "instr") -> dict[str, str]:
-    """Return query text by name: the queries that all stores share, and those of the store in `package`.
+def load_queries(
+    package: str, greatest: str, indexed_ready_at: str = "ready_at", instr: str = "instr"
+) -> dict[str, str]:
+    """Return the text of all queries by name: the shared ones, and those of one store.
 
-    `place` is ``ready_at`` as the index of the lanes has it.
+    Args:
+        package: the store's package, whose ``queries.sql`` takes precedence.
+        greatest: the store's SQL function for the higher of two numbers.
+        indexed_ready_at: ``ready_at`` as the store's index of lanes spells it, for the placeholder ``{place}``.
+        instr: the store's SQL function for the position of a substring.
     """
-    filled = {
+    sql_by_placeholder = {
         "{runs}": ", ".join(RUN_COLUMNS),
         "{runs_now}": runs_now("runs", greatest),
         "{runs_values}": ", ".join("?" * len(RUN_COLUMNS)),
@@ -115,7 +139,7 @@ def load_queries(package: str, greatest: str, place: str = "ready_at", instr: st
         "{is_retrying}": IS_RETRYING,
         "{is_unpaused_child}": _IS_UNPAUSED_CHILD,
         "{deaths}": DEATHS,
-        "{place}": place,
+        "{place}": indexed_ready_at,
         "{instr}": instr,
         "{lane}": _LANE,
         "{step_limit_due_at}": _STEP_LIMIT_DUE_AT,
@@ -123,14 +147,17 @@ def load_queries(package: str, greatest: str, place: str = "ready_at", instr: st
         "{step_limit_state}": _STEP_LIMIT_STATE,
         "{may_expire}": _MAY_EXPIRE,
         "{is_kept}": _IS_KEPT,
+        # The end of the retention period, rounded up so that runs are deleted in batches.
         "{delete_at}": f"(ended_at + keep_us + {DELETE_EVERY_US - 1}) / {DELETE_EVERY_US} * {DELETE_EVERY_US}",
         "{newest_format}": str(NEWEST_FORMAT),
         "{audit}": AUDIT_COLUMNS,
         "{requests}": ", ".join(REQUEST_COLUMNS),
         "{requests_values}": ", ".join("?" * len(REQUEST_COLUMNS)),
+        # The placeholders that end in "_taken" are the SET clauses of upserts.
         "{requests_taken}": ", ".join(f"{column} = excluded.{column}" for column in REQUEST_COLUMNS if column != "key"),
-        "{questions}": ", ".join("NULL" if one in _LONG else f"q.{one}" for one in REQUEST_COLUMNS),
+        "{questions}": ", ".join("NULL" if column in _LONG else f"q.{column}" for column in REQUEST_COLUMNS),
         "{schedules}": ", ".join(Schedule._fields),
+        # A stored workflow name may end in marks that hide the schedule from older workers.
         "{schedules_read}": ", ".join(Schedule._fields).replace("workflow", f"rtrim(workflow, '{NEWER}')"),
         "{schedules_values}": ", ".join("?" * len(Schedule._fields)),
         "{schedules_taken}": ", ".join(f"{column} = excluded.{column}" for column in Schedule._fields[1:]),
@@ -142,12 +169,17 @@ def load_queries(package: str, greatest: str, place: str = "ready_at", instr: st
     queries |= read_queries("_store", "parts.sql") | read_queries("_store", "step_limits.sql")
     queries |= read_queries("_store", "step_health.sql") | read_queries("_store", "checkpoints.sql")
     queries |= read_queries(package, "queries.sql")
-    lanes, selected = queries.pop("with_ready_lanes"), queries.pop("and_is_selected")
-    ready = queries["ready_runs"].replace("{with_ready_lanes}", lanes)
-    in_turn = queries["ready_in_turn"].replace("{with_ready_lanes}", lanes)
+    # These two entries are fragments, from which the searches for ready runs are assembled.
+    lanes_sql, selected_sql = queries.pop("with_ready_lanes"), queries.pop("and_is_selected")
+    ready = queries["ready_runs"].replace("{with_ready_lanes}", lanes_sql)
+    in_turn = queries["ready_in_turn"].replace("{with_ready_lanes}", lanes_sql)
     queries["ready_in_turn"] = in_turn.replace("{is_ready}", _IS_READY)
-    for name, is_ready, also in (("ready_runs", _IS_READY, ""), ("ready_children", _IS_READY_CHILD, selected)):
-        queries[name] = ready.replace("{is_ready}", is_ready).replace("{and_is_selected}", also)
-    for mark, columns in filled.items():
-        queries = {name: query.replace(mark, columns) for name, query in queries.items()}
+    for name, is_ready, selection_filter in (
+        ("ready_runs", _IS_READY, ""),
+        ("ready_children", _IS_READY_CHILD, selected_sql),
+    ):
+        queries[name] = ready.replace("{is_ready}", is_ready).replace("{and_is_selected}", selection_filter)
+    # This comes last, because the fragments above contain placeholders too.
+    for placeholder, sql in sql_by_placeholder.items():
+        queries = {name: query.replace(placeholder, sql) for name, query in queries.items()}
     return queries

@@ -193,7 +193,7 @@ class ReaderPool:
         self._threads.do(lambda: self._read(read, token), lambda outcome: settle(list(batch), outcome.error))
 
     def _read(self, query: Callable[[Reader], T], future: asyncio.Future[T]) -> _ReadOutcome:
-        """Run a read on a thread with its own connection. It is aborted once nothing awaits it."""
+        """Run a read in a snapshot, on the calling thread. On SQLite, the read is aborted once `future` is done."""
         self._own.future, reader = future, None
         try:
             reader = self._take_reader()

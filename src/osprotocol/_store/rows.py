@@ -1,4 +1,7 @@
-"""The rows of runs, events and log lines, which both databases store and read in the same form."""
+"""Converts the rows of runs, events and log lines, which both databases store and read in the same form.
+
+Each event is stored with a checksum, so that a damaged journal is reported instead of being replayed.
+"""
 
 from __future__ import annotations
 
@@ -13,12 +16,21 @@ from osprotocol.protocol.run import RunStatus
 RUN_KEY = RUN_COLUMNS.index("key")
 """The key's position in a row of ``runs``, for code that must not pay for building a `RunState`."""
 STATUSES = {status.value: status for status in RunStatus}
+"""The statuses by their stored text."""
 changed_row_of = reader_of((*MUTABLE_COLUMNS, "key"))
-"""Returns the mutable columns of a run, followed by its key."""
+"""Returns the arguments of the query ``update_run``: the mutable columns of a run, followed by its key."""
 
 
 class LogRow(NamedTuple):
-    """A line of a run's log that is about to be stored."""
+    """A line of a run's log that is about to be stored.
+
+    Attributes:
+        run: the run's key.
+        at: when the line was logged.
+        attempt: the number of the run's attempt.
+        step, position: the name and position of the step that logged the line, if a step did.
+        fields: JSON of the line's extra fields, if it has any.
+    """
 
     run: int
     at: int
@@ -31,14 +43,22 @@ class LogRow(NamedTuple):
 
 
 def checksum(run: int, event: Sequence[Any]) -> int:
-    """Return the checksum of an event. Verify it on the row's columns, since `event_of_row` drops a damaged status."""
+    """Return the checksum of an event of the run with the key `run`. It omits `started_at` and `title`.
+
+    Checksums are stored, so the formula must not change. To verify one, pass the row's raw columns, because
+    `event_of_row` turns a damaged status into None.
+    """
     number, at, type, status, position, name, digest, _, value, _ = event
     text = f"{run}|{number}|{at}|{type}|{status!s}|{position!s}|{name!s}|{digest!s}|{value}"
     return zlib.crc32(text.encode("utf-8", "surrogatepass"))
 
 
 def run_of_row(row: tuple[object, ...]) -> RunState:
-    """Return the state in a row of ``runs``, without its requests."""
+    """Return the state in a row of ``runs``, without its requests.
+
+    Raises:
+        CorruptDatabaseError: the run's status or event number is damaged.
+    """
     state = RunState(*row)  # type: ignore[arg-type]
     status = STATUSES.get(state.status)
     if status is None:

@@ -723,7 +723,7 @@ class Transaction(ABC):
             self._stage(Decision(dirty.state.but(requests=requests), []), dirty.state, may_skip_row=True)
 
     def run(self, operation: Operation) -> None:
-        """Run an operation. A rejected one gets its `error`, and leaves nothing behind."""
+        """Run an operation, and set its `result` or `error`. If it is rejected, discard its staged changes."""
         operation.error = operation.result = None  # an earlier try of the batch may have set them
         try:
             operation.result = operation.run(self)

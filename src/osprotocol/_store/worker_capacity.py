@@ -1,4 +1,8 @@
-"""`WorkerCapacity`: the codec of ``workers.capacity``, which a worker writes with each heartbeat."""
+"""`WorkerCapacity`: how much a worker can execute at once, and how much of that is in use.
+
+A worker writes this as JSON to the column ``workers.capacity`` with each heartbeat, so that other processes can show
+its load. The names of the fields are the keys of that JSON.
+"""
 
 from __future__ import annotations
 
@@ -15,14 +19,14 @@ class Usage(NamedTuple):
 
 
 class WorkerCapacity(NamedTuple):
-    """What a worker can execute at once, and how much of that is in use.
+    """The usage of a worker's slots, threads and processes.
 
     Only the worker knows this: a run in a short sleep has given up its slot, but its row still says that it executes.
 
     Attributes:
-        slots: for runs. A run that wakes in memory does not wait for a slot, so more may be busy than there are.
-        threads: for sync steps.
-        processes: for steps with ``process=True``.
+        slots: the slots for runs. A run that wakes in memory does not wait for a slot, so `busy` may exceed `size`.
+        threads: the threads for sync steps.
+        processes: the processes for steps with ``process=True``.
     """
 
     slots: Usage
@@ -31,7 +35,7 @@ class WorkerCapacity(NamedTuple):
 
     @classmethod
     def parse(cls, text: str | None) -> WorkerCapacity | None:
-        """Read the column. Return None if a worker of an earlier release has left it empty, or if it is damaged."""
+        """Return the capacity in the column's text; None if an earlier release left it empty, or it is damaged."""
         stored = decode_or(text or "{}", dict, {})
         try:
             return cls(*(Usage(int(stored[name]["busy"]), int(stored[name]["size"])) for name in cls._fields))

@@ -1,4 +1,8 @@
-"""`WorkerStatusCheck`: spares a worker the query for its own status and the pauses before most claims."""
+"""`WorkerStatusCheck`: a flag that saves a worker one query before most claims.
+
+Before a worker claims a run, it must know that it has not been evicted or declared dead (*reaped*), and which queues
+and workflows are paused. Both rarely change, so the worker reads them again only when this flag is set.
+"""
 
 from __future__ import annotations
 
@@ -7,11 +11,11 @@ class WorkerStatusCheck:
     """Says whether the worker must read its status and the pauses again before it claims a run.
 
     An evicted worker must claim nothing, and no worker may claim a paused run. A needless check costs one query, so
-    whoever is in doubt calls `request`, from any thread:
+    these call `request`, from any thread, whenever either may have changed:
 
     - SQLite's store, after any commit of another process.
-    - PostgreSQL's store, after a notification about workers, a scan, a heartbeat that finds the worker reaped, and a
-      failover.
+    - PostgreSQL's store, after a notification about workers, a scan for commits that were not notified, a heartbeat
+      that finds the worker reaped, and a failover.
     - The engine, when this process evicts a worker or suspects that the pauses have changed.
 
     Only the claimer calls `mark_done`, in the transaction in which it has read that the worker is alive. A rollback
