@@ -1,4 +1,13 @@
-"""The user directory: people's groups, their absences, and for whom they may answer."""
+"""Looks up users, and gathers the facts about them that decide who may answer a request.
+
+The rules themselves are in `_lifecycle/eligibility.py` and do no I/O, so this module reads what they need into an
+`Eligibility`. A request can name a user by the user's name or by the *address* (email) of their single sign-on account.
+A person need not be a user: whoever opens the database directly can answer under any name.
+
+A *deputy* answers for a user who is away. A *starter* is someone who started, retried or forked the run. A *voter slot*
+is one approver's right to give one answer. `identity` normalizes a name for storage, and `name_key` also removes
+invisible characters.
+"""
 
 from __future__ import annotations
 
@@ -25,13 +34,16 @@ from osprotocol.errors import CorruptDatabaseError, InvalidOptionError, UserNotF
 from osprotocol.protocol.http import Away, UserInfo
 
 Query = Callable[..., list[tuple[Any, ...]]]
-"""Returns the rows of a named query, given its name and arguments."""
-_SHOWN = 40  # characters of an unknown name in an error
+"""A function that returns the rows of a named query, given its name and arguments. Both a transaction and a reader can
+supply one."""
+_SHOWN = 40  # how many characters of an unknown name an error shows
 _NO_USERS = Eligibility()
 OTHER_ADDRESSES = "other addresses of "
-"""With a user's identity, the setting that lists the addresses which their account has had or claimed."""
+"""Followed by a user's identity, the name of the setting that lists the addresses that their account has had or
+claimed."""
 FORMER_ADDRESS = "former address "
-"""With an address, the setting with the identity of the user whom it still names; "" if it only excludes them."""
+"""Followed by an address, the name of the setting with the identity of the user for whom that former address still
+stands. The value is "" if the address only counts for excluding the user."""
 
 
 def user_of_row(row: tuple[Any, ...]) -> UserInfo:
@@ -50,50 +62,66 @@ def user_of_row(row: tuple[Any, ...]) -> UserInfo:
     )
 
 
-def find(ask: Query, name: str) -> tuple[int, UserInfo]:
-    """Return the key and the user with that name.
+def find(query: Query, name: str) -> tuple[int, UserInfo]:
+    """Return the row's key and the user with a name.
 
     Raises:
-        UserNotFoundError: there is none.
+        UserNotFoundError: no user has that name.
     """
-    rows = ask("find_user", identity(name)) if name.isprintable() else []
+    rows = query("find_user", identity(name)) if name.isprintable() else []
     if not rows:
         raise UserNotFoundError(name[:_SHOWN])
     return scalar(rows), user_of_row(rows[0])
 
 
-def user_called(ask: Query, name: str) -> UserInfo | None:
-    """Return the user with that name, else that account address, else that former one. Ignore invisible characters."""
+def user_called(query: Query, name: str) -> UserInfo | None:
+    """Return the user whom a name or an address refers to; None if there is no such user.
+
+    A user's name takes precedence over an account's address, and that over a former address. Invisible characters are
+    ignored, but an exact match is preferred.
+    """
     plain = name_key(name)
     exact = identity(name) if name.isprintable() else plain
-    found = [user_of_row(row) for row in ask("users_called", exact, plain, FORMER_ADDRESS + plain)]
+    candidates = [user_of_row(row) for row in query("users_called", exact, plain, FORMER_ADDRESS + plain)]
     return min(
-        found,
-        key=lambda one: (identity(one.name) != exact, identity(one.name) != plain, one.account not in (exact, plain)),
+        candidates,
+        key=lambda user: (
+            identity(user.name) != exact,
+            identity(user.name) != plain,
+            user.account not in (exact, plain),
+        ),
         default=None,
     )
 
 
 def needs_of(person: str, now: int) -> list[tuple[str, tuple[object, ...]]]:
-    """Return the queries that the eligibility of most people takes, for `Reader.fetch`."""
+    """Return the queries that `eligibility_of` makes for most people, so that `Reader.fetch` can run them together."""
     key = name_key(person)
-    called = "users_called", (identity(person), key, FORMER_ADDRESS + key)
-    return [called, ("find_setting", (OTHER_ADDRESSES + identity(person),)), ("covered_by", (person, now))]
+    user_query = "users_called", (identity(person), key, FORMER_ADDRESS + key)
+    return [user_query, ("find_setting", (OTHER_ADDRESSES + identity(person),)), ("covered_by", (person, now))]
 
 
-def other_addresses(ask: Query, user: UserInfo) -> list[str]:
-    """Return the addresses that a user's account has had or claimed. Some may be another user's now."""
-    return [one for (text,) in ask("find_setting", OTHER_ADDRESSES + identity(user.name)) for one in decode(text)]
+def other_addresses(query: Query, user: UserInfo) -> list[str]:
+    """Return the addresses that a user's account has had or claimed. Some may belong to another user by now."""
+    return [
+        address for (text,) in query("find_setting", OTHER_ADDRESSES + identity(user.name)) for address in decode(text)
+    ]
 
 
-def names_of(ask: Query, user: UserInfo) -> list[str]:
-    """Return everything that a request can call a user: name, account address, and former ones that nobody took."""
-    former = [one for one in other_addresses(ask, user) if user_called(ask, one) == user]
+def names_of(query: Query, user: UserInfo) -> list[str]:
+    """Return every name by which a request can refer to a user.
+
+    These are the user's name, the account's address, and the former addresses that no other user has taken.
+    """
+    former = [address for address in other_addresses(query, user) if user_called(query, address) == user]
     return [name for name in (user.name, user.account, *former) if name]
 
 
 def why_unable(user: UserInfo, workflow: str | None = None) -> str | None:
-    """Return why a user cannot answer approvals and inputs, as words that follow the name; None if they can."""
+    """Return why a user cannot answer approvals and inputs, such as "is disabled"; None if the user can.
+
+    If `workflow` is given, a user who is limited to other workflows cannot answer either.
+    """
     if user.disabled:
         return DenialReason.DISABLED.value
     if "approver" not in user.roles:
@@ -102,7 +130,7 @@ def why_unable(user: UserInfo, workflow: str | None = None) -> str | None:
 
 
 def check_can_answer(user: UserInfo, option: str, workflow: str | None = None) -> None:
-    """Check that a request can be handed on to a user.
+    """Check that a user could answer a request that is passed on to them. `option` names the argument in the error.
 
     Raises:
         InvalidOptionError: the user is disabled, not an approver, or limited to other workflows.
@@ -113,7 +141,7 @@ def check_can_answer(user: UserInfo, option: str, workflow: str | None = None) -
 
 
 def eligibility_of(
-    ask: Query,
+    query: Query,
     person: str,
     requests: Iterable[RequestState],
     now: int,
@@ -122,58 +150,78 @@ def eligibility_of(
     strict: bool,
     workflow: str | None = None,
 ) -> Eligibility:
-    """Return the facts about a person that decide whether they may answer some requests.
+    """Return the facts about a person that decide whether they may answer the given requests.
 
     Args:
-        ask: queries the database.
-        person: who answers.
+        query: queries the database.
+        person: the name of the person who answers.
         requests: the requests to answer.
         now: the current instant.
-        others: more people whose facts are needed.
-        strict: a starter may not approve their own run, as long as another user could and they are not named.
-        workflow: that of the requests. Without it, the caller must check users' limits to some workflows.
+        others: further people whose facts are needed, such as the recipient of a delegation.
+        strict: a starter may not approve their own run, if another user could and the request does not name the
+            starter.
+        workflow: the workflow of the requests. Without it, the caller must check whether a user is limited to other
+            workflows.
     """
-    known = list(requests)
-    rules = list(_readable_rules(known))
-    users = {name: user_called(ask, name) for name in dict.fromkeys((person, *others))}
-    ask = cache(ask) if any(users.values()) else ask
-    among = _eligibility_among(ask, users, workflow)
-    me, key = users[person], among.key
-    asked = set(map(key, users))
-    starters = among.meant_by({starter for one in rules for starter in one.starters}) if strict else set[str]()
-    restrained = frozenset(one for one in asked & starters if _has_other_approver(ask, one, workflow))
+    request_list = list(requests)
+    rules = list(_readable_rules(request_list))
+    user_by_name = {name: user_called(query, name) for name in dict.fromkeys((person, *others))}
+    # Each user's addresses are looked up several times below.
+    query = cache(query) if any(user_by_name.values()) else query
+    base = _eligibility_among(query, user_by_name, workflow)
+    user, key = user_by_name[person], base.key
+    people_keys = set(map(key, user_by_name))
+    starters = base.meant_by({starter for rule in rules for starter in rule.starters}) if strict else set[str]()
+    no_self_approval = frozenset(
+        starter_key for starter_key in people_keys & starters if _has_other_approver(query, starter_key, workflow)
+    )
     absent: list[str] = []
-    if any(request.approvers != "[]" for request in known):  # deputies matter only for named approvers
-        handers = [handed.by for one in rules for handed in one.handed if key(handed.to) in asked]
-        absent = [] if me is None else [name for (name,) in ask("covered_by", me.name, now)]
-        users |= {name: user_called(ask, name) for name in {*handers, *absent} - users.keys()}
-    return _eligibility_among(ask, users, workflow)._replace(
+    if any(request.approvers != "[]" for request in request_list):  # deputies matter only for named approvers
+        # The person may answer on behalf of others, so the facts about those people are needed too.
+        delegators = [handed.by for rule in rules for handed in rule.handed if key(handed.to) in people_keys]
+        absent = [] if user is None else [name for (name,) in query("covered_by", user.name, now)]
+        user_by_name |= {name: user_called(query, name) for name in {*delegators, *absent} - user_by_name.keys()}
+    return _eligibility_among(query, user_by_name, workflow)._replace(
         deputy_for=frozenset(map(name_key, absent)),
-        no_self_approval=restrained,
-        is_at_user=me is not None and is_group(me.name),
+        no_self_approval=no_self_approval,
+        is_at_user=user is not None and is_group(user.name),
     )
 
 
-def _eligibility_among(ask: Query, found: Mapping[str, UserInfo | None], workflow: str | None) -> Eligibility:
-    users = {name_key(user.name): user for user in found.values() if user is not None}
-    if not users:
+def _eligibility_among(query: Query, user_by_name: Mapping[str, UserInfo | None], workflow: str | None) -> Eligibility:
+    """Return an `Eligibility` with the groups, addresses and restrictions of the given users.
+
+    A name without a user contributes nothing.
+    """
+    user_by_key = {name_key(user.name): user for user in user_by_name.values() if user is not None}
+    if not user_by_key:
         return _NO_USERS
-    addresses = {name_key(one): name for name, user in users.items() for one in names_of(ask, user)}
-    outside = {name for name, user in users.items() if workflow is not None and not user.sees(workflow)}
-    barred = dict.fromkeys(outside, DenialReason.OTHER_WORKFLOW)
-    barred |= {name: DenialReason.DISABLED for name, user in users.items() if user.disabled}
+    key_by_address = {
+        name_key(address): name for name, user in user_by_key.items() for address in names_of(query, user)
+    }
+    in_other_workflows = {
+        name for name, user in user_by_key.items() if workflow is not None and not user.sees(workflow)
+    }
+    denial_by_key = dict.fromkeys(in_other_workflows, DenialReason.OTHER_WORKFLOW)
+    denial_by_key |= {name: DenialReason.DISABLED for name, user in user_by_key.items() if user.disabled}
     return Eligibility(
-        memberships=frozenset((name, group_key(group)) for name, user in users.items() for group in user.groups),
-        disabled=frozenset(name for name, user in users.items() if why_unable(user, workflow)),
-        aliases=frozenset((address, name) for address, name in addresses.items() if address not in users),
-        other_addresses=frozenset((one, name) for name, user in users.items() for one in other_addresses(ask, user)),
-        denials=frozenset(barred.items()),
+        memberships=frozenset((name, group_key(group)) for name, user in user_by_key.items() for group in user.groups),
+        disabled=frozenset(name for name, user in user_by_key.items() if why_unable(user, workflow)),
+        aliases=frozenset((address, name) for address, name in key_by_address.items() if address not in user_by_key),
+        other_addresses=frozenset(
+            (address, name) for name, user in user_by_key.items() for address in other_addresses(query, user)
+        ),
+        denials=frozenset(denial_by_key.items()),
     )
 
 
-def _has_other_approver(ask: Query, person: str, workflow: str | None) -> bool:
-    limits = ask("other_approvers", person)
-    return any(workflow is None or only is None or workflow in decode(only) for (only,) in limits)
+def _has_other_approver(query: Query, person: str, workflow: str | None) -> bool:
+    """Return whether any user other than `person` can approve requests of the workflow."""
+    rows = query("other_approvers", person)
+    return any(
+        workflow is None or allowed_workflows is None or workflow in decode(allowed_workflows)
+        for (allowed_workflows,) in rows
+    )
 
 
 def _readable_rules(requests: Iterable[RequestState]) -> Iterator[Rules]:
@@ -192,16 +240,21 @@ def may_answer(request: RequestState, person: str, eligibility: Eligibility) -> 
     try:
         return isinstance(voter_slot_of(request, person, eligibility), VoterSlot)
     except CorruptDatabaseError:
-        return True  # everyone sees it, marked as damaged
+        return True  # a damaged request is shown to everyone, and marked as damaged
 
 
 def voter_slot_in(
-    ask: Query, request_id: str, person: str, now: int, *, strict: bool = False
+    query: Query, request_id: str, person: str, now: int, *, strict: bool = False
 ) -> VoterSlot | DenialReason | None:
-    """Return the voter slot from which a person may answer a request now, or the denial reason; None if it is gone."""
-    rows = ask("request_by_id", request_id)
+    """Return the voter slot from which a person may answer a request now, or the reason why they may not.
+
+    None means that no request has that id. `strict` is as in `eligibility_of`.
+    """
+    rows = query("request_by_id", request_id)
     if not rows:
         return None
     request = RequestState._make(rows[0])
-    ((workflow,),) = ask("workflow_of_run", request.run) or [(None,)]
-    return voter_slot_of(request, person, eligibility_of(ask, person, [request], now, strict=strict, workflow=workflow))
+    ((workflow,),) = query("workflow_of_run", request.run) or [(None,)]
+    return voter_slot_of(
+        request, person, eligibility_of(query, person, [request], now, strict=strict, workflow=workflow)
+    )

@@ -1,7 +1,12 @@
-"""Deletes the parts that steps have streamed, and leaves what a late reader needs to know whether it has missed any.
+"""Deletes the streamed output of steps that have ended, and leaves markers for readers that come late.
 
-These markers become segments in ``kept_parts``, which last as long as their run: a gap at the number of the last
-deleted part, the ends of tries after it, and every discard.
+A *part* is one JSON value that a step streams. Parts are numbered within their run, and stay in the table ``parts``
+only for a short time after their step. A reader that comes later must still learn that it has missed some. So markers
+are written to ``kept_parts``, where they last as long as the run:
+
+- a *gap* at the number of the last deleted part;
+- the ends of tries that follow the gap;
+- every *reset*, which makes readers discard a step's earlier parts.
 """
 
 from __future__ import annotations
@@ -17,7 +22,13 @@ from osprotocol._values.json import encode
 
 
 class Deletion(NamedTuple):
-    """The parts of a step up to a number, to be deleted. Without a position, those of all steps."""
+    """The parts to delete.
+
+    Attributes:
+        run: the run's key.
+        position: the position of the step; None for all steps of the run.
+        number: the parts up to and including this number are deleted.
+    """
 
     run: int
     position: str | None
@@ -25,11 +36,13 @@ class Deletion(NamedTuple):
 
 
 class Leftover(NamedTuple):
-    """The stored parts of a run's finished claims. Their worker deletes them, unless it is gone.
+    """The parts that remain from a run's earlier claims. The worker that stored them deletes them, unless it has died.
 
     Attributes:
-        first, last: the numbers of their rows.
-        updated_at: of the run, so no earlier than the end of those claims; 0 if the run was deleted.
+        run: the run's key.
+        first, last: the numbers of the first and the last row.
+        updated_at: when the run last changed, which is no earlier than the end of those claims; 0 if the run was
+            deleted.
     """
 
     run: int
@@ -44,17 +57,18 @@ def find_leftovers(transaction: Transaction) -> list[Leftover]:
 
 
 def delete_overdue(transaction: Transaction) -> None:
-    """Delete the leftovers of runs that have not changed for as long as parts are kept."""
+    """Delete the leftovers of each run that has not changed for as long as parts outlast their step."""
     cutoff_at = transaction.now - limits.ENDED_PARTS_MS * US_PER_MS
     overdue = [leftover for leftover in find_leftovers(transaction) if leftover.updated_at <= cutoff_at]
     delete(transaction, [Deletion(leftover.run, None, leftover.last) for leftover in overdue])
 
 
 def delete(transaction: Transaction, deletions: Sequence[Deletion]) -> None:
-    """Replace parts with their markers. Several workers may do so for the same parts."""
+    """Replace parts with their markers. It is safe for several workers to do this for the same parts."""
     if not deletions:
         return
-    transaction.rows("hold_runs", encode([deletion.run for deletion in deletions]))  # or a prune could fail the commit
+    # Lock the rows of the runs. Otherwise a concurrent deletion of one of them could fail the commit.
+    transaction.rows("hold_runs", encode([deletion.run for deletion in deletions]))
     for deletion, segments in zip(deletions, transaction.for_each(_segments_to_mark, deletions), strict=True):
         for segment in segments:
             _keep_marker(transaction, deletion.run, segment)
@@ -62,12 +76,15 @@ def delete(transaction: Transaction, deletions: Sequence[Deletion]) -> None:
 
 
 def _segments_to_mark(transaction: Transaction, deletion: Deletion) -> list[Segment]:
+    """Return the deleted rows that leave a marker: the ends of tries, the resets, and the last row with parts."""
     return [live_segment(*row) for row in transaction.rows("parts_to_mark", *deletion)]
 
 
 def _keep_marker(transaction: Transaction, run: int, segment: Segment) -> None:
+    """Store the marker for a deleted row. A row with parts becomes a gap."""
     if segment.has_parts:
         segment = segment.as_gap()
-        # A reader that has not passed the earlier gaps and ends gets this gap, so they do not pile up.
+        # This gap replaces all earlier gaps and ends, so they do not pile up. A reader that has not passed those yet
+        # gets this gap instead.
         transaction.execute("drop_markers", run, segment.last)
     transaction.execute("keep_marker", run, segment.last, len(segment.data or ""), text_of([segment]))

@@ -1,4 +1,12 @@
-"""The parts that ``keep_stream`` keeps. A row has a line for each segment, and the number of its last part."""
+"""Stores the streamed output of steps for as long as the run exists, if its workflow has ``keep_stream``.
+
+A *part* is one JSON value that a step streams, such as a chunk of a model's answer. Parts are numbered within their
+run, and a *segment* is a series of consecutive parts of one try. A row of the table ``kept_parts`` has a line of text
+for each of its segments, and is identified by the number of its last part.
+
+Each commit appends small rows. *Compaction* merges them, and deletes the oldest ones once the run exceeds its size
+limit. A *gap* is the segment that stands for deleted parts, so that readers know that they have missed some.
+"""
 
 from __future__ import annotations
 
@@ -10,20 +18,25 @@ from osprotocol._store.transaction import Grouped, Transaction
 from osprotocol._values.json import decode, encode
 
 NUMBERS: Final = 10**9
-"""A run's parts are numbered from this times the epoch of its claim, so that a later worker's parts sort later."""
+"""How many part numbers each claim has. A claim's parts are numbered from this times its epoch, so that a later
+worker's parts sort later."""
 ROW_BYTES: Final = 32_768
 """Compaction merges rows up to this size."""
 
 
 class Segment(NamedTuple):
-    """Consecutive parts of one try of a step.
+    """Consecutive parts of one try of a step, or a marker.
 
     Attributes:
         first: the number of the first part.
         last: the number of the last part.
-        event: the newest event of the run when they were stored. They follow it in the stream.
-        position: of the step; empty in the segment that stands for deleted ones.
-        data: JSON of the list of parts. An empty list begins a try, and None ends it; each takes one number.
+        event: the number of the run's newest event when the parts were stored. They follow it in the stream.
+        chapter: the run's chapter.
+        position: the step's position; empty in a gap.
+        name: the step's name.
+        attempt: the number of the step's try.
+        data: JSON of the list of parts. Two values are markers, which take one number each: an empty list begins a try,
+            so that readers discard the step's earlier parts, and None ends a try.
     """
 
     first: int
@@ -37,29 +50,29 @@ class Segment(NamedTuple):
 
     @property
     def has_parts(self) -> bool:
-        """Whether it is more than a marker."""
+        """Whether the segment has parts, as opposed to being a marker or a gap."""
         return self.data not in (None, "[]")
 
     def as_gap(self) -> Segment:
-        """Return the segment that stands for deleted ones, of which this was the last."""
+        """Return the gap that stands for deleted segments, of which this one was the last."""
         return self._replace(first=self.last, position="", data=None)
 
 
 def live_segment(
     number: int, event: int, chapter: int, position: str, name: str, attempt: int, data: str | None
 ) -> Segment:
-    """Return the segment of a row of the table ``parts``."""
+    """Return the segment for a row of the table ``parts``, which has the output of steps that is not kept."""
     count = max(1, len(decode(data or "[]")))
     return Segment(number, number + count - 1, event, chapter, position, name, attempt, data)
 
 
 def text_of(segments: Iterable[Segment]) -> str:
-    """Return the text of a row."""
+    """Return the text of a row. Each segment is a line: a JSON array of its other fields, a tab, and its `data`."""
     return "\n".join(f"{encode(head)}\t{data or ''}" for *head, data in segments)
 
 
 def segments_in(text: str) -> Iterator[Segment]:
-    """Yield the segments of a row."""
+    """Yield the segments in a row's text, which `text_of` has written."""
     for line in text.split("\n"):
         head, _, data = line.partition("\t")
         yield Segment._make((*decode(head), data or None))
@@ -68,8 +81,14 @@ def segments_in(text: str) -> Iterator[Segment]:
 def append(
     transaction: Transaction, key: int, epoch: int, segments: Sequence[Segment], *, compacts: bool
 ) -> Grouped | None:
-    """Store segments after the newest event of their run, unless the worker has lost it."""
-    transaction.execute("hold_run", key)  # or another process could commit the next event before these rows
+    """Store segments after the newest event of a run. Do nothing if the claim with that epoch has lost the run.
+
+    Returns:
+        With `compacts`, a `Grouped` result that compacts the run's rows after the batch's other operations; otherwise
+        None.
+    """
+    # Lock the run's row, or another process could commit the next event before these rows.
+    transaction.execute("hold_run", key)
     state = transaction.state_if_any(key)
     if state is None or not state.is_owned(epoch):
         return None
@@ -81,6 +100,7 @@ def append(
 
 
 def _compact_all(transaction: Transaction, keys: list[int]) -> list[None]:
+    """Compact the rows of each given run once. The result is a None for each key, as `Grouped` requires."""
     transaction.for_each(_compact, sorted(set(keys)))
     return [None] * len(keys)
 
@@ -91,26 +111,32 @@ def _insert(transaction: Transaction, key: int, segments: Sequence[Segment]) -> 
 
 
 def _compact(transaction: Transaction, key: int) -> None:
-    """Delete the oldest rows beyond the limit, and merge small ones. Each part keeps its number and event."""
+    """Replace a run's oldest rows beyond the size limit with a gap, and merge small rows.
+
+    Each remaining part keeps its number and its event.
+    """
     rows = transaction.rows("kept_sizes", key)
-    excess, filled = sum(size for _, size in rows) - limits.KEPT_STREAM_BYTES, ROW_BYTES
+    # Begin as if a group were full, so that the first row to keep starts a new one.
+    excess_bytes, group_bytes = sum(size for _, size in rows) - limits.KEPT_STREAM_BYTES, ROW_BYTES
     dropped: list[int] = []
     groups: list[list[int]] = []
     for number, size in rows:
-        if excess > 0:
+        if excess_bytes > 0:
             dropped.append(number)
-            excess -= size
-        elif filled + size > ROW_BYTES:
+            excess_bytes -= size
+        elif group_bytes + size > ROW_BYTES:
             groups.append([number])
-            filled = size
+            group_bytes = size
         else:
             groups[-1].append(number)
-            filled += size
+            group_bytes += size
+    # Each of these lists of row numbers becomes a single row.
     replaced = [*filter(None, [dropped]), *(group for group in groups if len(group) > 1)]
-    found = transaction.for_each(
-        lambda one, group: one.rows("kept_parts_after", key, group[0] - 1, len(group)), replaced
+    texts_per_group = transaction.for_each(
+        lambda item_transaction, group: item_transaction.rows("kept_parts_after", key, group[0] - 1, len(group)),
+        replaced,
     )
-    for group, texts in zip(replaced, found, strict=True):
+    for group, texts in zip(replaced, texts_per_group, strict=True):
         segments = [segment for (text,) in texts for segment in segments_in(text)]
         if group is dropped:
             segments = [segments[-1].as_gap()]
@@ -119,12 +145,20 @@ def _compact(transaction: Transaction, key: int) -> None:
 
 
 def _merged(segments: Iterable[Segment]) -> list[Segment]:
+    """Return the segments with neighbors joined wherever they are consecutive parts of the same try and event."""
     merged: list[Segment] = []
-    for one in segments:
-        previous = merged[-1] if merged else one
-        earlier, later = (previous.data or "")[1:-1], (one.data or "")[1:-1]
-        if earlier and later and previous._replace(first=previous.last + 1, last=one.last, data=one.data) == one:
-            merged[-1] = previous._replace(last=one.last, data=f"[{earlier},{later}]")
+    for segment in segments:
+        previous = merged[-1] if merged else segment
+        # Strip the brackets to join the JSON lists without parsing them. Nothing is left of a marker.
+        earlier_items, later_items = (previous.data or "")[1:-1], (segment.data or "")[1:-1]
+        # The comparison checks that the numbers are consecutive, and that all fields but the numbers and data are
+        # equal.
+        if (
+            earlier_items
+            and later_items
+            and previous._replace(first=previous.last + 1, last=segment.last, data=segment.data) == segment
+        ):
+            merged[-1] = previous._replace(last=segment.last, data=f"[{earlier_items},{later_items}]")
         else:
-            merged.append(one)
+            merged.append(segment)
     return merged

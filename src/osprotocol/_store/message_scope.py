@@ -1,4 +1,15 @@
-"""Which messages a run can receive, and how long they are kept for it."""
+"""Decides which stored messages a run can receive, and when a message can be deleted.
+
+A message is sent to a name and a *key*, such as an order number. A message for one particular run has that run's
+`RunState.root_of_keys` as its key, which is a run id. A retry of failed work keeps the key of its *source* (the run
+that it was made from), and a fork gets its own. A message is stored with the id of the newest journal row at that time.
+Journal ids are global, and their order survives changes of the clock.
+
+A run's *scope* is the set of messages that it can receive: those sent since its work began. For a retry, a fork or a
+child, that is when the first run of the chain or the parent began. A fork can also receive the messages that were sent
+to its source before the fork. The *watermark* is the earliest start of a scope among the runs that can still execute or
+be retried, so no run can receive a message from before it.
+"""
 
 from __future__ import annotations
 
@@ -20,25 +31,27 @@ KEPT_US = 7 * 86_400 * US_PER_S
 _RECHECK_US = 3_600 * US_PER_S
 """Computing the watermark reads every run that can still execute, so it is done at most this often."""
 _WATERMARK = "message-horizon"
-"""The setting with the watermark, and when it was computed."""
+"""The name of the setting that has the watermark and the instant when it was computed. Its stored spelling says
+"horizon"."""
 _SCOPE = "messages"
-"""The field in the origin of a retry or fork that stores its `Scope`.
+"""The field in `RunState.origin` that stores the `Scope` of a retry or fork.
 
-A retry that has the keys of its source gets it at its start, and any other run once its source is deleted."""
+A retry that keeps its source's key gets the field at its start. Any other run gets it when its source is deleted.
+"""
 
 
 class BoundedKey(NamedTuple):
-    """A key under which a run receives messages, up to a point in the journal."""
+    """A message key under which a run receives only the messages that were sent before a point in the journal."""
 
     key: str
-    until: int  # the journal id of the fork that has left this key; `ALL_ROWS` for no bound
+    until: int  # the journal id at which a fork switched to its own key; `ALL_ROWS` for no bound
 
 
 class Scope(NamedTuple):
-    """The messages that a run can receive. Bounds are journal ids, whose order survives changes of the clock.
+    """The messages that a run can receive.
 
     Attributes:
-        since: the start of the work that the run continues or is part of.
+        since: the journal id at which the work began that the run continues or is part of.
         inherited: the keys of the runs that it was forked from, oldest first, each with the point of the fork.
     """
 
@@ -46,7 +59,10 @@ class Scope(NamedTuple):
     inherited: tuple[BoundedKey, ...] = ()
 
     def keys(self, state: RunState, key: str) -> tuple[BoundedKey, ...]:
-        """Return the keys whose messages answer the run's wait for a key, each with its upper bound."""
+        """Return the keys whose messages can answer a run's wait for `key`, each with its upper bound.
+
+        The inherited keys apply only if the run waits for messages to itself.
+        """
         return (*(self.inherited if key == state.root_of_keys else ()), BoundedKey(key, ALL_ROWS))
 
     def to_stored(self) -> list[object]:
@@ -55,7 +71,7 @@ class Scope(NamedTuple):
 
 
 class _Snapshot(NamedTuple):
-    """A reader, with the methods of a transaction that `scope_of` needs."""
+    """Adapts a reader to the methods of `Transaction` that finding a scope needs."""
 
     rows: Callable[..., list[tuple[Any, ...]]]
     find: Callable[[str], RunState | None]
@@ -68,27 +84,29 @@ def scope_of(transaction: Transaction | _Snapshot, state: RunState) -> Scope:
 
 
 def origin_fields(transaction: Transaction, source: RunState) -> dict[str, object]:
-    """Return the fields for the origin of a retry that has the keys of its source, and so the same scope.
+    """Return the fields to add to the origin of a retry that keeps the key of its source, and so has the same scope.
 
-    With them, nothing has to follow a chain of retries back to its first run.
+    With the scope stored there, nothing has to follow a chain of retries back to its first run.
     """
     return {_SCOPE: scope_of(transaction, source).to_stored()}
 
 
 class _Scopes:
-    """Finds scopes. It remembers them, so the runs of a chain read each predecessor once between them."""
+    """Finds and caches scopes, so that a chain of retries and forks is read only once for all its runs."""
 
     def __init__(self) -> None:
         self._scope_by_key: dict[int, Scope] = {}
 
     def of(self, transaction: Transaction | _Snapshot, state: RunState) -> Scope:
         """Return the scope of a stored run."""
+        # Walk back through the sources until a scope is known, and collect each (successor, source) on the way.
         successors = list[tuple[RunState, RunState]]()
         run = state
-        while isinstance(found := self._scope_or_source(transaction, run), RunState):
-            successors.append((run, found))
-            run = found
-        scope = self._scope_by_key[run.key] = found
+        while isinstance(scope_or_source := self._scope_or_source(transaction, run), RunState):
+            successors.append((run, scope_or_source))
+            run = scope_or_source
+        scope = self._scope_by_key[run.key] = scope_or_source
+        # Then walk forward again. Each successor with a key of its own inherits the key of its source.
         for successor, source in reversed(successors):
             if source.root_of_keys != successor.root_of_keys:
                 fork = BoundedKey(source.root_of_keys, _accepted(transaction, successor))
@@ -97,7 +115,7 @@ class _Scopes:
         return scope
 
     def _scope_or_source(self, transaction: Transaction | _Snapshot, run: RunState) -> Scope | RunState:
-        """Return the scope of a run, or the run that it continues if the scope follows from that one's."""
+        """Return a run's scope, or the run's source if the scope has to be derived from the source's."""
         if run.key in self._scope_by_key:
             return self._scope_by_key[run.key]
         if run.origin is None:
@@ -108,18 +126,19 @@ class _Scopes:
             return Scope(since, tuple(map(BoundedKey._make, inherited)))
         if (source := transaction.find(origin["runId"])) is not None:
             return source
-        first = transaction.find(run.seed) or run  # an earlier release has deleted the source
+        # An earlier release has deleted the source without storing the scope, so fall back to the chain's first run.
+        first = transaction.find(run.seed) or run
         return self._of_first(transaction, first, run.parent or first.parent)
 
     def _of_first(self, transaction: Transaction | _Snapshot, first: RunState, parent: int | None) -> Scope:
-        """Return the scope that begins with the first run of a chain, or with the work of its parent."""
+        """Return the scope that begins with the first run of a chain, or for a child with its parent's scope."""
         if parent is None:
             return Scope(_accepted(transaction, first))
         return Scope(self.of(transaction, transaction.state(parent)).since)
 
 
 def _origin(transaction: Transaction | _Snapshot, state: RunState) -> dict[str, Any]:
-    """Return the stored origin of a run. A state in memory lacks what `detach` has added."""
+    """Return the decoded origin of a retry or fork, including a scope that `detach` has added only to its row."""
     origin: dict[str, Any] = decode(state.origin)
     if _SCOPE not in origin:
         origin = decode(scalar(transaction.rows("origin_of_run", state.key), state.origin))
@@ -127,50 +146,60 @@ def _origin(transaction: Transaction | _Snapshot, state: RunState) -> dict[str, 
 
 
 def _accepted(transaction: Transaction | _Snapshot, state: RunState) -> int:
+    """Return the journal id of a run's first event, or the newest id if the run has not been written yet."""
     event: int = scalar(transaction.rows("first_event", state.key) or transaction.rows("last_event"))
     return event
 
 
 def detach(transaction: Transaction, deleted: Collection[RunState]) -> None:
-    """Store the scope of each retry or fork of runs that are about to be deleted, because it depends on them."""
-    ids = {state.id for state in deleted}
+    """Store the scope of each retry or fork whose source is about to be deleted, while it can still be derived."""
+    deleted_ids = {state.id for state in deleted}
     seeds = [(seed,) for seed in {state.seed for state in deleted if state.successor is not None}]
     transaction.prefetch("runs_from_seed", seeds)
     rows = [row for seed in seeds for row in transaction.rows("runs_from_seed", *seed)]
-    remaining = ((key, decode(text)) for key, run_id, text in rows if run_id not in ids)
-    origins = {key: origin for key, origin in remaining if origin["runId"] in ids and _SCOPE not in origin}
+    remaining = ((key, decode(text)) for key, run_id, text in rows if run_id not in deleted_ids)
+    origin_by_key = {
+        key: origin for key, origin in remaining if origin["runId"] in deleted_ids and _SCOPE not in origin
+    }
     finder = _Scopes()
-    scopes = transaction.for_each(lambda one, key: finder.of(one, one.state(key)), list(origins))
-    for (key, origin), scope in zip(origins.items(), scopes, strict=True):
+    scopes = transaction.for_each(
+        lambda item_transaction, key: finder.of(item_transaction, item_transaction.state(key)), list(origin_by_key)
+    )
+    for (key, origin), scope in zip(origin_by_key.items(), scopes, strict=True):
         transaction.execute("set_origin", key, encode({**origin, _SCOPE: scope.to_stored()}))
+    # The deleted runs may have held the watermark back, so have it computed again.
     transaction.execute("forget_setting", _WATERMARK)
 
 
 def erase(transaction: Transaction, deleted: Collection[RunState]) -> None:
-    """Erase the messages to runs that are about to be deleted, except those that a remaining retry or fork can read.
+    """Erase the messages to runs that are about to be deleted, except those that a remaining retry or fork can receive.
 
-    A message with the id of such a run as its key may be meant for another run, so it stays unless that run had it.
+    A *shared* message (one that was sent to a key, and not to a run) may be meant for other runs even if its key is the
+    id of a deleted run. So it is erased only if a deleted run has consumed it.
     """
-    addressed = _keys_of(transaction, deleted)
-    transaction.prefetch("messages_with_key", ((key,) for key in addressed))
-    rows_by_key = {key: rows for key in addressed if (rows := transaction.rows("messages_with_key", key))}
+    message_keys = _keys_of(transaction, deleted)
+    transaction.prefetch("messages_with_key", ((key,) for key in message_keys))
+    rows_by_key = {key: rows for key in message_keys if (rows := transaction.rows("messages_with_key", key))}
     if not rows_by_key:
         return
-    unreachable = rows_by_key.keys() - _keys_of(transaction, _remaining_relatives(transaction, deleted))
-    is_shared = dict(row for key in unreachable for row in rows_by_key[key])
-    gone = {state.key for state in deleted}
-    taken = set[int]()
-    if any(is_shared.values()):
-        transaction.prefetch("taken_by", ((key,) for key in gone))
-        taken = {message for key in gone for message, _ in transaction.rows("taken_by", key)}
-    messages = sorted(message for message in is_shared if not is_shared[message] or message in taken)
+    unreachable_keys = rows_by_key.keys() - _keys_of(transaction, _remaining_relatives(transaction, deleted))
+    is_shared_by_message = dict(row for key in unreachable_keys for row in rows_by_key[key])
+    deleted_keys = {state.key for state in deleted}
+    consumed = set[int]()
+    if any(is_shared_by_message.values()):
+        transaction.prefetch("taken_by", ((key,) for key in deleted_keys))
+        consumed = {message for key in deleted_keys for message, _ in transaction.rows("taken_by", key)}
+    messages = sorted(
+        message for message in is_shared_by_message if not is_shared_by_message[message] or message in consumed
+    )
     if messages:
         transaction.change_many("erase_message", [(message,) for message in messages])
+        # A message holds its large values under its negated number.
         transaction.release_holders([-message for message in messages])
 
 
 def _remaining_relatives(transaction: Transaction, deleted: Collection[RunState]) -> list[RunState]:
-    """Return the originals, retries and forks of some runs, without these."""
+    """Return the originals, retries and forks of the deleted runs that are not being deleted themselves."""
     seeds = [(seed,) for seed in {state.seed for state in deleted}]
     transaction.prefetch("runs_from_or_of_seed", seeds)
     related = {key for seed in seeds for key in transaction.keys("runs_from_or_of_seed", *seed)}
@@ -180,34 +209,40 @@ def _remaining_relatives(transaction: Transaction, deleted: Collection[RunState]
 
 
 def _keys_of(transaction: Transaction, states: Iterable[RunState]) -> set[str]:
-    """Return the run ids that some runs receive messages under: their own, and those that they inherited."""
+    """Return the message keys (run ids) under which the given runs receive messages, including inherited ones."""
     runs = list(states)
     scopes = transaction.for_each(_Scopes().of, [run for run in runs if run.origin is not None])
-    own = {key for run in runs for key in (run.id, run.root_of_keys)}
-    return own | {key for scope in scopes for key, _ in scope.inherited}
+    own_keys = {key for run in runs for key in (run.id, run.root_of_keys)}
+    return own_keys | {key for scope in scopes for key, _ in scope.inherited}
 
 
 def forget_old(transaction: Transaction) -> Literal["none", "some", "stale"]:
-    """Delete a batch of the messages that are over a week old and in the scope of no run that can still execute.
+    """Delete a batch of the messages that are older than `KEPT_US` and were sent before the watermark.
 
-    Return whether there were any, or that the watermark is stale. Only one caller learns that, and must `renew` it.
+    Returns:
+        ``some`` if messages were deleted, ``none`` if there were none to delete, or ``stale`` if the watermark is too
+        old to use. Only one caller gets ``stale``, and that caller must call `renew`.
     """
     now, oldest = transaction.now, transaction.rows("oldest_message")
     if not oldest or scalar(oldest) >= now - KEPT_US:
         return "none"
     stored = transaction.rows("find_setting", _WATERMARK)
-    watermark, found_at = decode(scalar(stored)) if stored else (0, 0)
-    if abs(now - found_at) >= _RECHECK_US:
+    watermark, computed_at = decode(scalar(stored)) if stored else (0, 0)
+    if abs(now - computed_at) >= _RECHECK_US:
+        # A fresh watermark of 0 deletes nothing, and keeps other callers from computing it at the same time.
         transaction.execute("put_setting", _WATERMARK, encode([0, now]))
         return "stale"
-    if not transaction.try_execute("forget_messages", min(now, found_at) - KEPT_US, watermark):
+    if not transaction.try_execute("forget_messages", min(now, computed_at) - KEPT_US, watermark):
         return "none"
     transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
     return "some"
 
 
 async def renew(readers: ReaderPool, writer: Writer, now: int) -> None:
-    """Compute the watermark in a reader, so that commits continue. Then store it, and delete a batch of messages."""
+    """Compute and store the watermark, and then delete a batch of old messages.
+
+    The computation is slow, so it runs in a reader, where it does not hold up commits.
+    """
     watermark = await readers.read(_watermark)
 
     def store(transaction: Transaction) -> None:

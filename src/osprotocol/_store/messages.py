@@ -1,4 +1,17 @@
-"""External messages: stores them, and delivers them to the runs that wait. Each delivery is decided in one commit."""
+"""Stores the messages that are sent to runs from outside, and delivers them to the runs that wait.
+
+A message has a *topic*, which is its name and its key, and a *number*, which is the key of its row. A *wait* is an open
+request of a run for a topic. Either may come first: a new message goes to the open waits, and a new wait gets the
+oldest stored message that its run can receive and has not *consumed* (table ``taken``). Both lock the topic, so they
+cannot miss each other. A *shared* message is for any run that waits for its key. A message for one run has that run's
+`RunState.root_of_keys` as its key.
+
+A *call* is a message to one run whose sender waits for an answer, which is stored in the message's row. A *repetition*
+is a message with the same topic and id as an earlier one, and is ignored.
+
+Here, a parameter `key` is a run's key, `by` is the sender's name, and `actor` is the person for whom a server acts, if
+any. A message holds its large values under its negated number, which sets it apart from a run.
+"""
 
 from __future__ import annotations
 
@@ -25,49 +38,56 @@ from osprotocol.errors import InvalidAnswerError, InvalidTransitionError
 from osprotocol.protocol.run import RunStatus
 
 _NAMES_LOGGED = 10
+"""How many names of unread messages the warning in a run's log lists."""
 _EVENTS_BACK = 200
-"""A message is ordered among this many of a run's last events. That matters only between equal instants."""
+"""How many of a run's last events are searched for the one that a stored message arrived after. That order matters only
+between equal instants."""
 
 
-def send(transaction: Transaction, message: Message, by: str, who: Acting | None) -> int:
-    """Store a message, and deliver it to every run that waits for it. Returns the number of those runs.
+def send(transaction: Transaction, message: Message, by: str, actor: Acting | None) -> int:
+    """Store a message, deliver it to every run that waits for its topic, and return the number of those runs.
 
-    A repetition, with the same name, key and id, changes nothing.
+    A repetition changes nothing, and returns 0.
     """
-    transaction.check_reply(who)
+    transaction.check_reply(actor)
     if message.id is not None:
         transaction.expect("sent_message", *_ids_of(message), topic_of(message.name, message.key), ALL_ROWS)
     number = _lock_and_number(transaction, topic_of(message.name, message.key))
-    return 0 if _was_sent(transaction, message) else _post(transaction, number, message, by, who)
+    return 0 if _was_sent(transaction, message) else _post(transaction, number, message, by, actor)
 
 
 def _lock_and_number(transaction: Transaction, topic: str) -> int:
-    """Lock a topic, and return the number for a new message in it."""
+    """Lock a topic, and return the number for a new message on it."""
     transaction.lock(topic)
+    # These reads follow soon, so let them share the round trip for the number.
     transaction.expect("waits_for", topic)
     transaction.expect("oldest_message")
     return transaction.next_message_key()
 
 
-def _post(transaction: Transaction, number: int, message: Message, by: str, who: Acting | None) -> int:
-    """Store and deliver a new message, whose topic is locked. Returns how many runs received it."""
+def _post(transaction: Transaction, number: int, message: Message, by: str, actor: Acting | None) -> int:
+    """Store and deliver a new message, and return how many runs received it. Its topic must be locked."""
     topic, now = topic_of(message.name, message.key), transaction.now
     ids = (None, None) if message.id is None else _ids_of(message)
     transaction.execute("add_message", number, *ids, topic, message.value, by, now, int(message.is_shared))
     transaction.use_value(-number, message.value)
     detail = {"name": message.name, "key": message.key}
-    transaction.audit("message.send", who, None, detail, by=by)
+    transaction.audit("message.send", actor, None, detail, by=by)
     transaction.keep()  # if one delivery fails, the message stays for the others
-    oldest = {
+    # A run receives a message only once, even if several of its branches wait for the topic.
+    oldest_wait_by_run = {
         request.run: request for request in reversed(transaction.waits_for(topic)) if not _has_expired(request, now)
     }
     return sum(
-        transaction.for_each(lambda one, wait: _deliver(one, wait, number, message.value, by), [*oldest.values()])
+        transaction.for_each(
+            lambda item_transaction, wait: _deliver(item_transaction, wait, number, message.value, by),
+            [*oldest_wait_by_run.values()],
+        )
     )
 
 
 class _Topic(NamedTuple):
-    """What matches a message with the requests that wait for it. `topic_of` writes its text."""
+    """The name and key by which a message is matched with waits. `topic_of` returns its stored text."""
 
     name: str
     key: str
@@ -80,20 +100,21 @@ class _Topic(NamedTuple):
 def _ids_of(message: Message) -> tuple[str, str]:
     """Return the two values that the unique column ``sent_as`` can have for a message with an id.
 
-    Earlier releases write the first, and recognize a repetition by it. It lacks the key, so the second is used when a
-    message with another key has the first.
+    Earlier releases write the first value, and recognize a repetition by it. It lacks the message's key, so the second
+    value is stored when a message with another key already has the first.
     """
     return encode([message.name, message.id]), digest(encode([message.name, message.key, message.id]).encode())
 
 
 def _was_sent(transaction: Transaction, message: Message, until: int = ALL_ROWS) -> bool:
+    """Return whether a message with the same topic and id was stored before the journal id `until`."""
     if message.id is None:
         return False
     return bool(transaction.rows("sent_message", *_ids_of(message), topic_of(message.name, message.key), until))
 
 
-def send_to(transaction: Transaction, key: int, message: Message, by: str, who: Acting | None) -> int:
-    """As `send`, to one run. `message.key` is ignored.
+def send_to(transaction: Transaction, key: int, message: Message, by: str, actor: Acting | None) -> int:
+    """Send a message to one run, and return how many runs received it at once. `message.key` is ignored.
 
     Raises:
         InvalidTransitionError: the run has ended, and the message is not a repetition.
@@ -103,46 +124,57 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, who: 
     message = message._replace(key=state.root_of_keys, is_shared=False)
     if state.is_final:
         if _is_repetition(transaction, state, message):
-            return 0  # the first one may have ended the run
+            return 0  # not an error, because the original message may be what ended the run
         error = InvalidTransitionError(state.id, "receive a message", state.status.value)
         successors.add_note(error, successors.note_on_successor(transaction.rows, state))
         raise error
-    waiting = [one for one in state.requests if one.is_open and one.topic == topic_of(message.name, message.key)]
-    problems = [_problems(one, message.value) for one in waiting]
-    if problems and all(problems):
-        raise InvalidAnswerError(state.id, waiting[0].id, problems[0])
+    waiting = [wait for wait in state.requests if wait.is_open and wait.topic == topic_of(message.name, message.key)]
+    problems_per_wait = [_problems(wait, message.value) for wait in waiting]
+    if problems_per_wait and all(problems_per_wait):
+        raise InvalidAnswerError(state.id, waiting[0].id, problems_per_wait[0])
+    # `send` checks only the run's own key, but a fork also inherits the messages of its source.
     if state.origin is not None and _is_repetition(transaction, state, message):
         return 0
-    received = send(transaction, message, by, who)
+    received = send(transaction, message, by, actor)
     if not received and (format := format_of(expanded(message.value))) > state.format:
-        transaction.apply(key, c.RequireFormat(None, format))  # an older worker would deliver it to itself
+        # The message stays stored. Keep older workers from the run, since they would pick it up without knowing its
+        # format.
+        transaction.apply(key, c.RequireFormat(None, format))
     return received
 
 
 def send_call(
-    transaction: Transaction, state: RunState, call: Message, by: str, who: Acting | None
+    transaction: Transaction, state: RunState, call: Message, by: str, actor: Acting | None
 ) -> tuple[int | None, bool]:
-    """Send a call, unless it is a repetition or the run has ended. Returns its number, and whether it is new."""
+    """Send a call to a run, unless the call is a repetition or the run has ended.
+
+    Returns:
+        The call's number, and whether the call is new. A repetition gets the number of the original. For a run that has
+        ended, any other call gets None.
+    """
     call = _addressed(call, state)
     topic = topic_of(call.name, call.key)
     transaction.expect("sent_call", *_ids_of(call), topic)
-    new = _lock_and_number(transaction, topic)
-    for number, _, event in transaction.rows("sent_call", *_ids_of(call), topic):
-        if event >= 0:
+    new_number = _lock_and_number(transaction, topic)
+    for number, _, journal_id in transaction.rows("sent_call", *_ids_of(call), topic):
+        if journal_id >= 0:
             return number, False
-        transaction.execute("withdraw_message", number)  # 0.3.0 has deleted an earlier run with the same id
+        # This call was erased, but release 0.3.0 kept its id when it deleted an earlier run with the same run id. Free
+        # the id.
+        transaction.execute("withdraw_message", number)
     if state.is_final:
         return None, False
-    _post(transaction, new, call, by, who)
-    return new, True
+    _post(transaction, new_number, call, by, actor)
+    return new_number, True
 
 
 def _addressed(call: Message, state: RunState) -> Message:
+    """Return a call with the name and key under which it is stored for a run."""
     return call._replace(name=call.name + calls.SUFFIX, key=state.root_of_keys, is_shared=False)
 
 
 def find_call(reader: Reader, state: RunState, call: Message) -> tuple[int | None, str | None]:
-    """Return the number of a call and its answer, as far as they are stored."""
+    """Return the number of a call and the JSON of its answer. Each is None if it is not stored."""
     call = _addressed(call, state)
     rows = reader.query("sent_call", *_ids_of(call), topic_of(call.name, call.key))
     return next(((number, answer) for number, answer, _ in rows), (None, None))
@@ -156,7 +188,10 @@ def answer_call(transaction: Transaction, key: int, name: str, number: int, answ
 
 
 def withdraw_call(transaction: Transaction, key: int, name: str, number: int) -> bool:
-    """Withdraw a call unless the run or a retry has received it. Return whether it is gone, which frees its id."""
+    """Withdraw a call, which frees its id, and return whether that was possible.
+
+    It is not possible once the run, or one of its originals, retries or forks, has received the call.
+    """
     state = transaction.state(key)
     transaction.lock(topic_of(name + calls.SUFFIX, state.root_of_keys))
     runs = {key, *transaction.keys("runs_from_or_of_seed", state.seed)}
@@ -166,12 +201,13 @@ def withdraw_call(transaction: Transaction, key: int, name: str, number: int) ->
     transaction.release_holders([-number])
     if not state.is_final:
         note = calls.answer_text(number, "withdrawn")
-        transaction.apply(key, c.Note(calls.ANSWERED, note, name=name))  # another caller may wait with the same id
+        # Record the withdrawal as an event, because another caller may be waiting for a call with the same id.
+        transaction.apply(key, c.Note(calls.ANSWERED, note, name=name))
     return True
 
 
 def _has_received(transaction: Transaction, key: int, number: int) -> bool:
-    """Return whether a run has a call, or had it in a failed attempt, which may have acted on it."""
+    """Return whether a run has consumed a call, or did so in a failed attempt, which may have acted on it."""
     transaction.expect("messages_read_since", key, number)
     if transaction.rows("find_taken", key, number):
         return True
@@ -189,35 +225,49 @@ def _is_repetition(transaction: Transaction, state: RunState, message: Message) 
 
 
 def wait_for(transaction: Transaction, key: int, command: c.OpenRequest, after: int, *, is_first: bool) -> bool:
-    """Open a run's wait for a message, and deliver the oldest one that the run has not consumed.
+    """Open a run's wait for a message, and deliver the oldest stored message that the run has not consumed.
 
-    The run has consumed all messages of that topic up to `after`. Returns whether it put one back, so that this no
-    longer holds. `is_first` says that the run has never waited at this position.
+    Args:
+        transaction: the transaction.
+        key: the run's key.
+        command: the request to open.
+        after: the run has consumed all messages on the topic up to this number, so the search skips them.
+        is_first: the run has never waited at this position, so there is no message to put back.
+
+    Returns:
+        Whether a consumed message was made unread again. The caller's values for `after` are then no longer valid.
     """
     assert command.topic is not None
     transaction.lock(command.topic)
     request: RequestState = transaction.apply(key, command).reply
     transaction.keep()
-    # A retry waits again for the message that it consumed at this position.
-    has_returned = not is_first and bool(_put_back(transaction, key, request.position))
-    _deliver_next(transaction, transaction.state(key), request, 0 if has_returned else after)
-    return has_returned
+    # A retry that repeats this wait must get the message that it consumed at this position again.
+    has_put_back = not is_first and bool(_put_back(transaction, key, request.position))
+    _deliver_next(transaction, transaction.state(key), request, 0 if has_put_back else after)
+    return has_put_back
 
 
 def _put_back(transaction: Transaction, key: int, position: str | None) -> list[str | None]:
-    """Make the message that a run consumed at a position unread again. Returns its name, if there was one."""
+    """Make the message that a run consumed at a position unread again, and return its name in a list.
+
+    The list is empty if no message was consumed there. The name is None if the message has been deleted.
+    """
     if taken := transaction.rows("taken_at", key, position):
         transaction.execute("return_messages", key, position)
     return [topic and _Topic.parse(topic).name for _, topic in taken]
 
 
 def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> bool:
-    """Withdraw a wait, and put back a message that it got but the code has not seen. Returns whether it had one."""
+    """Withdraw a wait, and put back a message that the wait has received but the code has not seen.
+
+    Returns:
+        Whether there was such a message.
+    """
     transaction.apply(key, command)
     transaction.keep()
     if not (names := _put_back(transaction, key, command.position)):
         return False
-    for other in transaction.state(key).requests:  # another open wait may want it
+    for other in transaction.state(key).requests:  # another open wait of the run may match that message
         if other.is_open and other.topic is not None and _Topic.parse(other.topic).name in names:
             transaction.lock(other.topic)
             _deliver_next(transaction, transaction.state(key), other)
@@ -233,7 +283,7 @@ def skip_invalid(transaction: Transaction, key: int, request: RequestState, comm
     for message in transaction.keys("taken_at", key, request.position):
         _log_skipped(transaction, request, message, command.message)
     state = transaction.state(key, request.id)
-    _deliver_next(transaction, state, next(one for one in state.requests if one.id == request.id))
+    _deliver_next(transaction, state, next(reopened for reopened in state.requests if reopened.id == request.id))
 
 
 def inherit_consumed(transaction: Transaction, source: int, key: int, kept: set[str], reusable: set[str]) -> None:
@@ -251,22 +301,24 @@ def inherit_consumed(transaction: Transaction, source: int, key: int, kept: set[
 
 def log_unread(transaction: Transaction) -> None:
     """Add a warning to the log of each run that ends in this transaction with unread messages or answers."""
-    ended = {
-        one.state.key: one.state
-        for one in transaction.altered
-        if one.state.ended_at is not None and one.before is not None and one.before.ended_at is None
+    ended_by_key = {
+        dirty.state.key: dirty.state
+        for dirty in transaction.altered
+        if dirty.state.ended_at is not None and dirty.before is not None and dirty.before.ended_at is None
     }
-    if not ended:
+    if not ended_by_key:
         return
-    cut_short = []  # any other run has read or withdrawn all of its requests
-    for key in ended:
-        state = ended[key]
+    # A run that completed in its first attempt and chapter has read or withdrawn all of its requests, and so has no
+    # unused answers to search for.
+    cut_short = []
+    for key in ended_by_key:
+        state = ended_by_key[key]
         if state.attempt and (state.status is not RunStatus.COMPLETED or state.attempt > 1 or state.chapter > 1):
             cut_short.append(state)
     if cut_short:
         decisions.note_unread(transaction, cut_short)
-    if keys := transaction.rare_keys("runs_with_messages", encode(list(ended))):
-        transaction.for_each(_log_unread, [ended[key] for key in keys])
+    if keys := transaction.rare_keys("runs_with_messages", encode(list(ended_by_key))):
+        transaction.for_each(_log_unread, [ended_by_key[key] for key in keys])
 
 
 def _log_unread(transaction: Transaction, state: RunState) -> None:
@@ -278,12 +330,12 @@ def _log_unread(transaction: Transaction, state: RunState) -> None:
 
 
 def has_unread(transaction: Transaction, state: RunState) -> bool:
-    """Return whether a message of any name is unread that was sent to a run, or to a key that it has waited for."""
+    """Return whether a run has an unread message of any name, sent to the run or to a key that it has waited for."""
     return any(transaction.rows("count_unread", *arguments) for arguments, _ in _to_count(transaction, state))
 
 
 def _unread(transaction: Transaction, state: RunState) -> Counter[str]:
-    """Count unread messages by name: those sent to the run itself, and those with a name and key that it waited for."""
+    """Count a run's unread messages by name: all that were sent to the run, and others on topics that it waited for."""
     unread = Counter[str]()
     for arguments, topics in _to_count(transaction, state):
         for topic, count in transaction.rows("count_unread", *arguments):
@@ -293,23 +345,30 @@ def _unread(transaction: Transaction, state: RunState) -> Counter[str]:
 
 
 def _to_count(transaction: Transaction, state: RunState) -> Iterator[tuple[tuple[object, ...], set[str] | None]]:
-    """Yield the arguments of each ``count_unread`` for a run, with the topics that count; None if all do."""
+    """Yield the arguments of each ``count_unread`` query for a run, with the topics that count; None if all do."""
     transaction.expect("topics_of_run", state.key)
-    scope, own = scope_of(transaction, state), state.root_of_keys
-    awaited = {topic for (topic,) in transaction.rows("topics_of_run", state.key)}
-    for awaited_key in {own, *(_Topic.parse(topic).key for topic in awaited)}:
+    scope, own_key = scope_of(transaction, state), state.root_of_keys
+    awaited_topics = {topic for (topic,) in transaction.rows("topics_of_run", state.key)}
+    for awaited_key in {own_key, *(_Topic.parse(topic).key for topic in awaited_topics)}:
         for key, until in scope.keys(state, awaited_key):
-            yield (f",{encode(key)}]", scope.since, until, state.key), None if awaited_key == own else awaited
+            # A topic is stored as ["name","key"], and the query matches the text from the comma on.
+            yield (
+                (f",{encode(key)}]", scope.since, until, state.key),
+                None if awaited_key == own_key else awaited_topics,
+            )
 
 
 def _deliver_next(transaction: Transaction, state: RunState, request: RequestState, after: int = 0) -> None:
+    """Deliver to a wait the oldest valid message that its run has not consumed, of those numbered above `after`."""
     name, awaited_key = decode(request.topic)
-    scope = Scope(0) if after and state.origin is None else scope_of(transaction, state)  # `after` is in its scope
+    # Messages after one that the run has consumed are in its scope, so only a retry or fork needs to read the scope.
+    scope = Scope(0) if after and state.origin is None else scope_of(transaction, state)
     for key, until in scope.keys(state, awaited_key):
-        among = topic_of(name, key), scope.since, until
-        while rows := transaction.rows("next_message", *among, state.key, state.event - _EVENTS_BACK, after):
-            message, value, by, at, event = rows[0]
-            arrival = c.Arrival(at, after_event=event or 0)
+        search_bounds = topic_of(name, key), scope.since, until
+        while rows := transaction.rows("next_message", *search_bounds, state.key, state.event - _EVENTS_BACK, after):
+            message, value, by, at, preceding_event = rows[0]
+            arrival = c.Arrival(at, after_event=preceding_event or 0)
+            # An invalid message is marked as consumed, and the search continues. Any other failure ends the search.
             if _deliver(transaction, request, message, value, by, arrival) or not _problems(request, value):
                 return
 
@@ -327,7 +386,10 @@ def _deliver(
     by: str,
     sent: c.Arrival | None = None,
 ) -> bool:
-    """Deliver a message to a wait, and return whether it was accepted. An invalid one is skipped and logged."""
+    """Deliver the message with a number to a wait, and return whether it was accepted.
+
+    An invalid message is skipped and logged. `sent` is given for a message that arrived before the wait began.
+    """
     problems = _problems(request, value)
     if problems:
         _log_skipped(transaction, request, message, "; ".join(f"{path}: {problem}" for path, problem in problems))
@@ -340,13 +402,17 @@ def _deliver(
 
 
 def _problems(request: RequestState, value: str) -> tuple[tuple[str, str], ...]:
-    """Validate a message against a wait's schema. The code itself validates a large one that was stored earlier."""
+    """Return the (path, problem) pairs by which a message's value violates a wait's schema; empty if it is valid.
+
+    A large value that is not in memory passes here, and the workflow's code validates it.
+    """
     if needs_loading(value):
         return ()
     return problems_in(decode(expanded(value)), decode(request.schema), Strictness.TYPE)
 
 
 def _log_skipped(transaction: Transaction, request: RequestState, message: int, problem: str) -> None:
+    """Mark an invalid message as consumed, and report why: to the caller for a call, and otherwise in the run's log."""
     transaction.execute("take_message", request.run, message, None)
     if (name := request.prompt.removesuffix(calls.SUFFIX)) != request.prompt:
         answer = calls.answer_text(message, "invalid", encode(problem))

@@ -1,4 +1,14 @@
-"""`Roster`: whether the users can still decide a request, and whether its guards exclude anyone."""
+"""Checks whether enough people can still answer a request, and adds facts about users to answering commands.
+
+A request can get stuck, for example if it needs two approvals and one of its two approvers is disabled. Or one of its
+*guards* can have no effect, because a name is misspelled: ``not_by`` excludes the named people, and ``four_eyes``
+excludes the run's *starters* (whoever started, retried or forked it). `Roster` finds both kinds of problem for warnings
+and incidents. `Transaction.apply` calls `with_eligibility` before it decides an answer.
+
+A *voter slot* is one approver's right to give one answer. The approver can delegate it, and an admin can reassign it.
+An *escalation* adds approvers after a while. A person need not be a user with an account: whoever opens the database
+directly can answer under any name.
+"""
 
 from __future__ import annotations
 
@@ -38,17 +48,19 @@ from osprotocol.errors import UserNotFoundError
 from osprotocol.protocol.http import UserInfo
 
 Answering = Vote | Respond | Delegate | Reassign | AddStarters
-_SHOWN = 40  # characters of an unknown name in an error
+"""The commands that need facts about users."""
+_SHOWN = 40  # how many characters of an unknown name an error shows
 _REASONS = 5
+"""How many reasons the description of a shortage lists."""
 
 
 class Problem(NamedTuple):
     """A problem with who may answer a request.
 
     Attributes:
-        kind: ``quorum``: too few people can answer. ``accounts``: too few users can, but people without an account
-            could in Python or a terminal. ``four_eyes``, ``not_by``: that guard has no effect.
-        text: one clause, with the remedy.
+        kind: ``quorum`` if too few people can answer. ``accounts`` if too few users can, although people without an
+            account could answer in Python or a terminal. ``four_eyes`` or ``not_by`` if that guard has no effect.
+        text: a clause that describes the problem, with its remedy or its causes.
     """
 
     kind: Literal["quorum", "accounts", "four_eyes", "not_by"]
@@ -56,30 +68,33 @@ class Problem(NamedTuple):
 
 
 class Roster:
-    """The users as of one instant. Each is read once, and only if a request concerns them.
+    """A cached view of the users at one instant, for checking any number of requests.
+
+    Each user is read once, and only if a request concerns them.
 
     Args:
-        ask: queries the database.
+        query: queries the database.
         now: the instant.
-        strict: a starter may not approve their own run, as long as another user could and they are not named.
+        strict: a starter may not approve their own run, if another user could and the request does not name the
+            starter.
     """
 
-    def __init__(self, ask: Query, now: int, *, strict: bool = False) -> None:
-        self._ask: Query = cache(ask)
+    def __init__(self, query: Query, now: int, *, strict: bool = False) -> None:
+        self._ask: Query = cache(query)
         self._now, self._strict = now, strict
 
     def user(self, name: str) -> UserInfo | None:
-        """Return the user with that name or account address."""
+        """Return the user with a name or account address; None if there is no such user."""
         return user_called(self._ask, name)
 
     def slot(self, request: RequestState, workflow: str, person: str) -> VoterSlot | DenialReason:
-        """Return the voter slot from which a person may answer a request, or the denial reason."""
+        """Return the voter slot from which a person may answer a request, or the reason why they may not."""
         eligibility = eligibility_of(self._ask, person, [request], self._now, strict=self._strict, workflow=workflow)
         return voter_slot_of(request, person, eligibility)
 
     @reads_stored
     def voter_slot_waiting_for(self, request: RequestState, person: str) -> VoterSlot | None:
-        """Return the voter slot in which a request waits for a person's answer, even if they cannot give it."""
+        """Return a person's unused voter slot in a request, even if they cannot answer; None if they have none."""
         slot = voter_slot_to_reassign(
             request, person, eligibility_of(self._ask, person, [request], self._now, strict=False)
         )
@@ -88,19 +103,27 @@ class Roster:
     # ------------------------------------------------------------------- quorum
 
     def is_alone(self, request: RequestState, workflow: str, editor: str) -> bool:
-        """Return whether no one else could approve the changes of an editor."""
-        anew = request._replace(responses="[]")
-        escalation = escalates_at(request.rules)
-        is_escalated = escalation is not None and escalation <= self._now
-        slot = self.slot(with_later_approvers(anew) if is_escalated else anew, workflow, editor)
+        """Return whether nobody else could approve the request after `editor` has edited its payload."""
+        # An edit discards the earlier votes, so simulate the request with only the editor's vote.
+        without_votes = request._replace(responses="[]")
+        escalation_at = escalates_at(request.rules)
+        is_escalated = escalation_at is not None and escalation_at <= self._now
+        slot = self.slot(with_later_approvers(without_votes) if is_escalated else without_votes, workflow, editor)
         if isinstance(slot, DenialReason):
-            return False  # the vote is rejected for that
-        changed = anew._replace(responses=encode([{"by": editor, "onBehalfOf": slot.name, "approved": True}]))
+            return False  # the editor may not vote at all, and the vote is rejected for that reason
+        after_edit = without_votes._replace(
+            responses=encode([{"by": editor, "onBehalfOf": slot.name, "approved": True}])
+        )
+        # If the editor or a named approver has no account, people without one count as possible approvers.
         only_users = all(map(self.user, (editor, *_people_in(with_later_approvers(request)))))
-        return not self._count(changed, workflow, 1, only_users=only_users)
+        return not self._count(after_edit, workflow, 1, only_users=only_users)
 
     def _count(self, request: RequestState, workflow: str, enough: int, *, only_users: bool) -> int:
-        """Return how many more answers a request can get, now or after its escalation; at most `enough`."""
+        """Return how many more answers a request can get, now or after its escalation.
+
+        Counting stops at `enough`. With `only_users`, a person counts only if they are a user who is able to answer.
+        """
+        # A request without a list of approvers can be answered by anyone.
         if request.approvers == "[]" and not only_users:
             return enough
         request = with_later_approvers(request)
@@ -114,24 +137,31 @@ class Roster:
             slot = self.slot(request, workflow, name)
             if isinstance(slot, VoterSlot):
                 owner = self.user(slot.name)
-                is_reassigned = any(one.reassigned and one.by == slot.name for one in parse_rules(request.rules).handed)
+                is_reassigned = any(
+                    handover.reassigned and handover.by == slot.name for handover in parse_rules(request.rules).handed
+                )
+                # All names of one user share a slot, except that a reassigned name has a slot of its own.
                 slots.add(identity(slot.name) if is_reassigned or owner is None else name_key(owner.name))
             if len(slots) >= enough:
                 break
         return len(slots)
 
     def _candidates(self, request: RequestState) -> Iterator[str]:
-        """Yield everyone who may have a voter slot. Deputies add none: the people they answer for can answer too."""
+        """Yield everyone who may have a voter slot, possibly more than once, with the cheapest to find first.
+
+        Deputies add no slots, because the absent users for whom they answer can still answer themselves.
+        """
         approvers: list[str] = decode(request.approvers)
         yield from _people_in(request)
-        yield from (one.to for one in parse_rules(request.rules).handed)
+        yield from (handover.to for handover in parse_rules(request.rules).handed)
         groups = {group_key(name) for name in approvers if is_group(name)}
-        # Mostly these are enough. Reading every user takes long, but only that finds each spelling of a group.
+        # This quick search usually finds enough members, and the caller then stops. Reading all users below is slow,
+        # but only that finds every spelling of a group.
         for pattern in sorted(f"%{encode(group)}%" for group in groups) if approvers else ("%",):
             yield from (name for (name,) in self._ask("some_members", pattern))
         if groups or not approvers:
             yield from (
-                one.name for one in self._everybody if not approvers or groups & set(map(group_key, one.groups))
+                user.name for user in self._everybody if not approvers or groups & set(map(group_key, user.groups))
             )
 
     @cached_property
@@ -140,24 +170,28 @@ class Roster:
 
     @property
     def _has_approvers(self) -> bool:
+        """Whether any user has the role ``approver``, which suggests that people answer through their accounts."""
         return bool(self._ask("any_user", '%"approver"%'))
 
     # ------------------------------------------------------------------ reports
 
     @reads_stored
     def problems(self, request: RequestState, workflow: str) -> list[Problem]:
-        """Return the problems of an open approval or input. Without user accounts, any name may be a person."""
+        """Return the problems of an open approval or input. If there are no users, any name counts as a person."""
         shortage = self.shortage(request, workflow)
         return [*([shortage] if shortage else []), *self.useless_guards(request)]
 
     @reads_stored
     def useless_guards(self, request: RequestState) -> list[Problem]:
-        """Return the exclusions of a request that match no user and no approver."""
-        rules, found = parse_rules(request.rules), list[Problem]()
+        """Return a problem for each guard of a request that names someone who is neither a user nor an approver.
+
+        ``four_eyes`` also has no effect if a program started the run. Without any users, nothing is reported.
+        """
+        rules, problems = parse_rules(request.rules), list[Problem]()
         if not (rules.four_eyes or rules.not_by) or not self._ask("any_user", "%"):
-            return found
-        named = set(map(name_key, decode(with_later_approvers(request).approvers)))
-        unknown = [name for name in (*rules.starters, *rules.not_by) if name_key(name) not in named]
+            return problems
+        approver_keys = set(map(name_key, decode(with_later_approvers(request).approvers)))
+        unknown = [name for name in (*rules.starters, *rules.not_by) if name_key(name) not in approver_keys]
         unknown = [
             name
             for name in unknown
@@ -166,113 +200,132 @@ class Roster:
         if rules.four_eyes and set(rules.starters) <= set(unknown):
             starters = f"{', '.join(rules.starters)} (not a user)" if rules.starters else "a program"
             text = f"four_eyes excludes no user: the run was started by {starters}"
-            found.append(Problem("four_eyes", f"{text}; name the starter with with_options(by=...)"))
-        elif rules.four_eyes and (strangers := [name for name in rules.starters if name in unknown]):
-            text = f"four_eyes excludes no user for the starter {', '.join(strangers)} (not a user)"
-            found.append(Problem("four_eyes", f"{text}; pass a user's name or account address as by"))
-        if strangers := [name for name in rules.not_by if name in unknown]:
-            text = f"not_by names {', '.join(strangers)}, but no user has such a name or account"
-            found.append(Problem("not_by", f"{text}; check the names"))
-        return found
+            problems.append(Problem("four_eyes", f"{text}; name the starter with with_options(by=...)"))
+        elif rules.four_eyes and (unknown_names := [name for name in rules.starters if name in unknown]):
+            text = f"four_eyes excludes no user for the starter {', '.join(unknown_names)} (not a user)"
+            problems.append(Problem("four_eyes", f"{text}; pass a user's name or account address as by"))
+        if unknown_names := [name for name in rules.not_by if name in unknown]:
+            text = f"not_by names {', '.join(unknown_names)}, but no user has such a name or account"
+            problems.append(Problem("not_by", f"{text}; check the names"))
+        return problems
 
     def unable(self, request: RequestState, workflow: str) -> dict[str, str]:
-        """Return the users whom a request waits for by name although they cannot answer, each with the reason."""
-        found = {}
-        for name in (*_people_in(request), *(one.to for one in parse_rules(request.rules).handed if one.reassigned)):
+        """Return why each user cannot answer, by name, for the named users whose answer the request still awaits."""
+        reason_by_name = {}
+        for name in (
+            *_people_in(request),
+            *(handover.to for handover in parse_rules(request.rules).handed if handover.reassigned),
+        ):
             user = self.user(name)
-            why = None if user is None else why_unable(user, workflow)
-            if why is not None and self.voter_slot_waiting_for(request, name) is not None:
-                found[name] = why
-        return found
+            reason = None if user is None else why_unable(user, workflow)
+            if reason is not None and self.voter_slot_waiting_for(request, name) is not None:
+                reason_by_name[name] = reason
+        return reason_by_name
 
     @reads_stored
     def shortage(self, request: RequestState, workflow: str) -> Problem | None:
-        """Return the problem if too few people can still answer. Where approvers have accounts, only users count."""
-        missing, word = _missing(request), "approval" if request.kind == "approval" else "answer"
-        able = self._count(request, workflow, missing, only_users=self._has_approvers)
-        if able >= missing:
+        """Return a problem if too few people can still answer a request; otherwise None.
+
+        If any user has the role ``approver``, only users count.
+        """
+        missing, noun = _missing(request), "approval" if request.kind == "approval" else "answer"
+        able_count = self._count(request, workflow, missing, only_users=self._has_approvers)
+        if able_count >= missing:
             return None
-        people = "nobody" if not able else "only 1 person" if able == 1 else f"only {able} people"
+        people = "nobody" if not able_count else "only 1 person" if able_count == 1 else f"only {able_count} people"
         reasons = "; ".join(islice(self._reasons(with_later_approvers(request), workflow), _REASONS))
         more = "" if request.responses == "[]" else " more"
-        text = f"it needs {missing}{more} {word}{'s' * (missing > 1)}, but {people} can give one"
+        text = f"it needs {missing}{more} {noun}{'s' * (missing > 1)}, but {people} can give one"
+        # Count again with the people who have no account, to see whether the request is really stuck.
         is_certain = self._count(request, workflow, missing, only_users=False) < missing
         return Problem("quorum" if is_certain else "accounts", f"{text} ({reasons})" if reasons else text)
 
     def _reasons(self, request: RequestState, workflow: str) -> Iterator[str]:
-        unable, first_names = self.unable(request, workflow), dict[str, str]()
-        yield from (f"{name} {why}" for name, why in unable.items())
+        """Yield phrases that explain a shortage, such as "ann is disabled" or "@finance has no members"."""
+        unable, first_name_by_person = self.unable(request, workflow), dict[str, str]()
+        yield from (f"{name} {reason}" for name, reason in unable.items())
         for name in _people_in(request):
             user, slot = self.user(name), self.slot(request, workflow, name)
-            first = first_names.setdefault(name_key(name if user is None else user.name), name)
-            if identity(first) != identity(name):
-                yield f"{first} and {name} are one person"
+            first_name = first_name_by_person.setdefault(name_key(name if user is None else user.name), name)
+            if identity(first_name) != identity(name):
+                yield f"{first_name} and {name} are one person"
             elif slot in (DenialReason.NOT_BY, DenialReason.FOUR_EYES):
                 yield f"{name} is excluded"
             elif user is None and isinstance(slot, VoterSlot) and self._has_approvers and not is_group(name):
                 yield f"{name} is not a user"
+        # In requests of the first release, which had no groups, a name with "@" is a person.
         for group in filter(is_group, decode(request.approvers) if request.at_sign != "person" else ()):
-            members = [one for one in self._everybody if group_key(group) in map(group_key, one.groups)]
+            members = [member for member in self._everybody if group_key(group) in map(group_key, member.groups)]
             yield f"{group} has {len(members) or 'no'} member{'s' * (len(members) != 1)}"
-            for one in members:
-                slot = self.slot(request, workflow, one.name)
-                if slot is not DenialReason.ANSWERED and (why := why_unable(one, workflow)):
-                    yield f"{one.name} {why}"
+            for member in members:
+                slot = self.slot(request, workflow, member.name)
+                if slot is not DenialReason.ANSWERED and (reason := why_unable(member, workflow)):
+                    yield f"{member.name} {reason}"
                 elif slot in (DenialReason.NOT_BY, DenialReason.FOUR_EYES, DenialReason.OWN_RUN):
-                    yield f"{one.name} is excluded"
+                    yield f"{member.name} is excluded"
 
 
 def _missing(request: RequestState) -> int:
-    return max(1, required_approvals_of(request) - sum(bool(one["approved"]) for one in decode(request.responses)))
+    """Return how many more approvals or answers an open request needs, which is at least one."""
+    return max(
+        1, required_approvals_of(request) - sum(bool(response["approved"]) for response in decode(request.responses))
+    )
 
 
 def _people_in(request: RequestState) -> list[str]:
-    """Return the approvers that are not groups."""
+    """Return the request's approvers that may be people, as opposed to groups."""
     return [name for name in decode(request.approvers) if request.at_sign != "group" or not is_group(name)]
 
 
-def with_eligibility(ask: Query, command: Answering, state: RunState, who: Acting | None, now: int) -> Answering:
-    """Return the command with the eligibility of its people as of this commit, which no caller can supply.
+def with_eligibility(query: Query, command: Answering, state: RunState, actor: Acting | None, now: int) -> Answering:
+    """Return the command with the facts about the people that it names, as of this commit.
+
+    `decide` does no I/O, and facts that a caller supplied could be out of date, so they are read in the transaction.
+    `actor` is the person for whom a server acts; None for a caller that has opened the database directly.
 
     Raises:
-        UserNotFoundError, InvalidOptionError: it hands a request on to a person who could not answer it.
+        UserNotFoundError, InvalidOptionError: the command passes a request on to a person who could not answer it.
     """
     if isinstance(command, AddStarters):
-        return command._replace(aliases=_aliases_of(ask, command.names))
-    look_up = partial(eligibility_of, ask, requests=state.requests, now=now, workflow=state.workflow)
-    is_signed_in = who is not None
-    strict = who is not None and who.strict
+        return command._replace(aliases=_aliases_of(query, command.names))
+    look_up = partial(eligibility_of, query, requests=state.requests, now=now, workflow=state.workflow)
+    is_signed_in = actor is not None
+    strict = actor is not None and actor.strict
     match command:
         case Reassign():
-            needs_account = is_signed_in or user_called(ask, command.old) is not None
-            _check_recipient(ask, command.to, state.workflow, needs_account=needs_account)
+            needs_account = is_signed_in or user_called(query, command.old) is not None
+            _check_recipient(query, command.to, state.workflow, needs_account=needs_account)
             # Even after a local command, the new person will most likely answer on a server.
             eligibility = look_up(command.to, others=(command.old,), strict=strict or not is_signed_in)
         case Delegate():
-            _check_recipient(ask, command.to, state.workflow, needs_account=is_signed_in)
+            _check_recipient(query, command.to, state.workflow, needs_account=is_signed_in)
             eligibility = look_up(command.by, others=(command.to,), strict=strict)
         case Respond():
             eligibility = look_up(command.by, strict=strict)
         case Vote():
             eligibility = look_up(command.by, strict=strict)
             edited = _edited_approval(command, state)
+            # With four eyes, a second person must approve an edit, so `decide` needs to know whether anyone could.
             if edited is not None and parse_rules(edited.rules).four_eyes:
-                is_alone = Roster(ask, now, strict=strict).is_alone(edited, state.workflow, command.by)
+                is_alone = Roster(query, now, strict=strict).is_alone(edited, state.workflow, command.by)
                 eligibility = eligibility._replace(is_alone=is_alone)
         case _:
             assert_never(command)
     return command._replace(eligibility=eligibility)
 
 
-def _aliases_of(ask: Query, people: tuple[str, ...]) -> tuple[str, ...]:
-    """Return all names of those people who are users."""
-    users = filter(None, (user_called(ask, person) for person in people))
-    return tuple(name for user in users for name in names_of(ask, user))
+def _aliases_of(query: Query, people: tuple[str, ...]) -> tuple[str, ...]:
+    """Return all names and addresses of the given people, as far as they are users."""
+    users = filter(None, (user_called(query, person) for person in people))
+    return tuple(name for user in users for name in names_of(query, user))
 
 
-def _check_recipient(ask: Query, name: str, workflow: str, *, needs_account: bool) -> None:
-    """Reject handing a request on to a person who could not answer it."""
-    user = user_called(ask, name)
+def _check_recipient(query: Query, name: str, workflow: str, *, needs_account: bool) -> None:
+    """Check that a person could answer a request that is passed on to them.
+
+    A name that belongs to no user is accepted unless `needs_account` is set.
+    """
+    user = user_called(query, name)
     if user is not None:
         check_can_answer(user, "to", workflow)
     elif needs_account:
@@ -280,7 +333,7 @@ def _check_recipient(ask: Query, name: str, workflow: str, *, needs_account: boo
 
 
 def _edited_approval(vote: Vote, state: RunState) -> RequestState | None:
-    """Return the open approval for which a vote has a new value, if any."""
+    """Return the open approval whose payload a vote edits; None if the vote edits nothing."""
     if vote.value is None:
         return None
     approvals = (request for request in state.requests if request.is_open and request.kind == "approval")

@@ -1,4 +1,11 @@
-"""Restored backups. The original may have advanced, so runs that would continue on their own wait for a person."""
+"""Keeps a restored backup from repeating work that the original database has done since the backup was made.
+
+A run that is unfinished in the backup may have continued in the original, and executing it again would repeat its
+effects. So `mark_as_backup` puts a marker into each backup. The first worker that joins a marked database *holds* each
+run that could continue on its own: it opens an ``attention`` request, and the run waits until a person answers. Runs
+that only wait for people get a warning on their requests instead. The *ticks* (scheduled starts) that were due between
+the backup and the restore are held too.
+"""
 
 from __future__ import annotations
 
@@ -28,21 +35,37 @@ from osprotocol._values.json import decode, encode
 from osprotocol.errors import _prices
 
 MARK = "backup"
-"""The setting that marks a database as a backup, until its unfinished runs have been held."""
+"""The name of the setting that marks a database as a backup, until its unfinished runs have been held."""
 _PERIOD = "restored"
-"""The setting that says from when to when the original may have advanced. Ticks of that period are held."""
+"""The name of the setting with the `Period` of the last restore. It stays, so that the ticks of that period are
+held."""
 _OFF = "this database is a restored backup"
-"""The reason why its webhooks are disabled: the original may still be delivering to them."""
+"""The reason that a backup's webhooks are disabled with. The original may still be delivering to them."""
 _AT_ONCE = 500
+"""How many runs one transaction checks and holds."""
 
 Period = dict[str, Any]
-"""The value of either setting: the source ``of`` a backup, made ``at``, which may have advanced ``until``."""
+"""The decoded value of the settings `MARK` and `_PERIOD`, with these keys:
+
+- ``of``: the database of which this is a backup.
+- ``at``: when the backup began.
+- ``newest``: the latest change of an unfinished run in the backup. Earlier releases may omit it.
+- ``held``: how many runs have been held so far.
+- ``after``: the key of the last run that has been checked; 0 at first.
+- ``until``: when the restore was noticed. The original may have advanced until then. `MARK` lacks this key.
+"""
 
 _log = logging.getLogger("osprotocol")
 
 
 def mark_as_backup(query: Callable[..., Iterable[Sequence[Any]]], source: Path | str, now: int) -> None:
-    """Turn a copy into a backup. `query` runs a named query on it. The copying began at `now`."""
+    """Mark a copy of a database as a backup, disable its webhooks, and put a warning on its open requests.
+
+    Args:
+        query: runs a named query on the copy.
+        source: the original database, as messages name it.
+        now: when the copying began.
+    """
     newest = scalar(query("newest_unfinished")) or 0
     marker = {"of": str(source), "at": now, "newest": newest, "held": 0, "after": 0}
     query("put_setting", MARK, encode(marker))
@@ -51,18 +74,22 @@ def mark_as_backup(query: Callable[..., Iterable[Sequence[Any]]], source: Path |
 
 
 def _warn(query: Callable[..., object], marker: Period) -> None:
-    """Put a warning on the open requests. Those that a timeout would approve wait for a person instead."""
-    opened_by = max(marker["at"], marker.get("newest", 0))
-    query("warn_of_restore", restore_warning(marker["at"]), LIKE_RESTORED, opened_by, f"{PLAIN_VETO}. ", LIKE_VETO)
+    """Put a warning on the requests that were open in the backup, and keep their timeouts from approving them."""
+    opened_until = max(marker["at"], marker.get("newest", 0))
+    query("warn_of_restore", restore_warning(marker["at"]), LIKE_RESTORED, opened_until, f"{PLAIN_VETO}. ", LIKE_VETO)
 
 
 def hold_unfinished_runs(transaction: Transaction) -> bool:
-    """Open attention requests for a batch of the runs that were unfinished at the backup. False when none is left."""
+    """Hold the next batch of the runs that were unfinished in the backup, and return whether to call this again.
+
+    The progress is stored in the marker, so any worker can continue. The last call removes the marker.
+    """
     transaction.lock(MARK)
     rows = transaction.rows("find_setting", MARK)
     if not rows:
         return False
     marker = decode(scalar(rows))
+    # This is the first batch, so do the work that is needed only once.
     if not marker["after"]:
         transaction.execute("put_setting", _PERIOD, encode({**marker, "until": transaction.now}))
         _warn(transaction.execute, marker)  # an earlier release may have made the backup
@@ -89,7 +116,11 @@ def hold_unfinished_runs(transaction: Transaction) -> bool:
 
 
 def _must_hold(transaction: Transaction, run: RunState, backup_at: int) -> bool:
-    """Return False for a run that only a warned person can move, or that one has already answered."""
+    """Return whether a restored run must be held.
+
+    It need not be if it is held already, if a person has answered it after seeing the warning, or if only a person's
+    answer can move it.
+    """
     if attention_for(run, RESTORED):
         return False
     if _is_answered_after_warning(transaction, run, backup_at):
@@ -99,6 +130,7 @@ def _must_hold(transaction: Transaction, run: RunState, backup_at: int) -> bool:
 
 
 def _is_answered_after_warning(transaction: Transaction, run: RunState, backup_at: int) -> bool:
+    """Return whether, since the backup, people have decided a request of the run that showed the warning."""
     if run.updated_at < backup_at:
         return False
     for request in transaction.requests(run.key):
@@ -114,7 +146,10 @@ def _has_work(run: RunState) -> bool:
 
 
 def _may_be_cancelled(run: RunState) -> bool:
-    """Return whether its cleanup can begin unasked: by its parent, its limit, an earlier cancel or its schedule."""
+    """Return whether the run could be cancelled, and begin its cleanup, without a person's action.
+
+    Its parent, its limit, an earlier cancel or its schedule could cause that.
+    """
     return bool(run.parent or run.line or run.cancel != "none" or tick_of(run.seed, run.labels))
 
 
@@ -125,27 +160,35 @@ def _asks_only_people(run: RunState) -> bool:
 
 
 def restored_period(transaction: Transaction) -> Period | None:
-    """Return the period of the last restore, which lasts until a worker has joined; None if there was no restore."""
-    found = dict(transaction.rows("find_two_settings", MARK, _PERIOD))
-    return {"until": transaction.now, **decode(found.get(MARK) or found[_PERIOD])} if found else None
+    """Return the period between the last restored backup and its restore; None if there was no restore.
+
+    Until a worker has joined and held the runs, the period extends to the present.
+    """
+    value_by_setting = dict(transaction.rows("find_two_settings", MARK, _PERIOD))
+    return (
+        {"until": transaction.now, **decode(value_by_setting.get(MARK) or value_by_setting[_PERIOD])}
+        if value_by_setting
+        else None
+    )
 
 
 def hold_tick(transaction: Transaction, key: int, tick: int, period: Period | None) -> None:
-    """Hold the new run of a tick if that was due before the restore."""
+    """Hold the new run with a key if its `tick`, the instant at which it was due, is not after the restore."""
     if period is not None and tick <= period["until"]:
         _hold(transaction, key, period, f"This run was due at {to_iso(tick)}, so it may already have run")
 
 
-def _hold(transaction: Transaction, key: int, marker: Period, doubt: str) -> None:
+def _hold(transaction: Transaction, key: int, marker: Period, risk: str) -> None:
+    """Open the attention request that holds a run. `risk` is the sentence that says what may have happened already."""
     source, at = marker["of"], to_iso(marker["at"])
     prompt = (
-        f"This database is a backup of {source}, made {at}. {doubt}. "
+        f"This database is a backup of {source}, made {at}. {risk}. "
         f"Answer 'retry' to continue the run ({_prices.CONTINUE}), or cancel it."
     )
     if transaction.state(key).saga is not None:
         prompt += f" A cancel runs the undos of its saga, even if the original has finished; {_prices.FORCE_IN_SAGA}."
     payload = encode({"reason": RESTORED, "backupOf": source, "backupAt": at})
-    seen = shown_digest(prompt, payload)
+    prompt_digest = shown_digest(prompt, payload)
     transaction.apply(
-        key, c.OpenRequest(None, transaction.next_request_key(), "attention", None, prompt, payload, seen)
+        key, c.OpenRequest(None, transaction.next_request_key(), "attention", None, prompt, payload, prompt_digest)
     )

@@ -1,4 +1,9 @@
-"""What the log of a run says about the undos that have not run: it ended inside a saga, or was cancelled after one."""
+"""Builds the warnings for the log of a run that has ended without running the undos of its sagas.
+
+An *undo* is the compensating step that a saga registers, such as a refund for a charge. If a run ends inside a saga, as
+after a forced cancel, a person must undo the work by hand. A cancel after a saga has completed undoes nothing there,
+which people may not expect. The transaction that ends the run writes these warnings.
+"""
 
 from __future__ import annotations
 
@@ -11,11 +16,18 @@ from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.run import RunStatus
 
 _LISTED = 50
+"""How many skipped undos a warning names."""
 _ADVICE = "Check what the run has done, and undo it by hand"
 
 
 def describe_skipped_undos(run: RunState, was_in_saga: bool, read_journal: Callable[[int], list[Event]]) -> list[str]:
-    """Return the lines for the log of a run that has just ended."""
+    """Return the warnings for the log of a run that has just ended; usually there are none.
+
+    Args:
+        run: the run's final state.
+        was_in_saga: the run was inside a saga just before it ended.
+        read_journal: returns the events of the run with a key. It is called only if a warning is possible.
+    """
     may_follow_saga = run.status is RunStatus.CANCELLED and run.format >= SAGAS
     if not (was_in_saga or may_follow_saga):
         return []
@@ -27,9 +39,10 @@ def describe_skipped_undos(run: RunState, was_in_saga: bool, read_journal: Calla
     undos = Undos()
     skipped: list[Undo] = []
     for event in events:
-        found = undos.read_stored(event)
+        skipped_by_event = undos.read_stored(event)
+        # This is the event that ended the run, so its skipped undos are those that were still owed.
         if event.status is run.status:
-            skipped = found
+            skipped = skipped_by_event
     lines = [_skipped(run, skipped)] if skipped else []
     if may_follow_saga and undos.completed:
         lines.append(_kept(len(undos.completed)))

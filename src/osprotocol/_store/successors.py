@@ -1,4 +1,9 @@
-"""An action on a run that was retried is rejected with the id of the run that the caller probably means."""
+"""Adds a hint to the error for an action on a run that has been retried or forked.
+
+A retry or fork (the run's *successor*) has a new id, and people often keep using the old one. The old run has ended, so
+the action is rejected. The error then ends with a *note* that names the run that the caller probably means, such as ";
+it was retried as run ID".
+"""
 
 from __future__ import annotations
 
@@ -14,12 +19,17 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 
 REJECTIONS = (InvalidTransitionError, RequestError)
-"""What an action on an ended run raises."""
+"""The errors that an action on an ended run raises."""
 _CONTINUED = (RunStatus.FAILED, RunStatus.CANCELLED)
+"""The statuses of a run whose successor counts as its continuation."""
 
 
 def note_on_successor(rows: Callable[..., list[tuple[Any, ...]]], state: RunState | None) -> str:
-    """Return the end of an error's text that names the newest retry of a run, or else its fork; empty without one."""
+    """Return the note that names the newest retry of a run, or else its fork.
+
+    The note is empty unless the run failed or was cancelled, and has a successor that still exists. `rows` returns the
+    rows of a named query.
+    """
     if state is None or state.successor is None or state.status not in _CONTINUED:
         return ""
     if retry := _newest_retry(rows, state):
@@ -28,7 +38,9 @@ def note_on_successor(rows: Callable[..., list[tuple[Any, ...]]], state: RunStat
 
 
 def _newest_retry(rows: Callable[..., list[tuple[Any, ...]]], state: RunState) -> str | None:
+    """Return the id of the newest run that descends from a run through retries alone; None if there is none."""
     chain = [state.id]
+    # Sorting by key puts each run after the run that it was made from.
     for _, run_id, text in sorted(rows("runs_from_seed", state.seed)):
         origin = decode(text)
         if origin["kind"] == "retry" and origin["runId"] in chain:
@@ -37,7 +49,11 @@ def _newest_retry(rows: Callable[..., list[tuple[Any, ...]]], state: RunState) -
 
 
 def add_note(error: RunError, note: str) -> None:
-    """End an error's text with such a note. It goes into a fact if one fits, so that older clients show it too."""
+    """Append a note to an error's text.
+
+    In an `InvalidTransitionError` the note becomes part of the field `advice`, so that older clients, which build the
+    text from the fields, show it too.
+    """
     if note and isinstance(error, InvalidTransitionError):
         error.advice = (error.advice or f"it is {error.status}") + note
         error.args = (error.run_id, error.command, error.status, error.advice)
@@ -46,13 +62,16 @@ def add_note(error: RunError, note: str) -> None:
 
 
 async def name_successor(readers: ReaderPool, error: RunError) -> None:
-    """Let the error of a rejected action name the successor of its run, if that has one."""
+    """Add the note about the successor of the error's run to the error, if that run has a successor."""
     note = await readers.read_small(lambda reader: note_on_successor(reader.query, reader.find(error.run_id)), ())
     add_note(error, note)
 
 
 async def note_from_snapshots(engine: Engine, run: RunSnapshot) -> str:
-    """Return such a note in a client, which has rejected an action by itself and may have no database."""
+    """Return a note that names the last successor of a run; empty if it has none.
+
+    This is for a client that has rejected an action itself. It uses only `Engine`, because it may have no database.
+    """
     newest = run
     while newest.successor and newest.status in _CONTINUED:
         newest = (await engine.get(newest.successor)).read()

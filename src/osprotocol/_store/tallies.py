@@ -1,6 +1,8 @@
-"""Tallies of what went wrong and left no row: deleted runs, failed cleanups and callbacks, and refused webhooks.
+"""Counts the failures that leave no row of their own, so that incidents can still report them.
 
-They are one setting, with an entry for each kind and subject. It has names and ids, and no data of a run.
+Incidents are normally found by querying the tables. That misses failed runs that have been deleted, failed cleanups and
+callbacks, and incoming webhooks that were rejected or skipped. Each of those is added to a *tally* instead. All tallies
+together are one row of the table ``settings``, which has only names and ids, and no data of a run.
 """
 
 from __future__ import annotations
@@ -19,14 +21,25 @@ from osprotocol.errors._wording import step_error_type
 from osprotocol.protocol.run import RunStatus
 
 Counted = Literal["failed", "expired", "timed-out", "cleanup", "callback", "refused", "skipped"]
+"""What a tally counts. ``failed``, ``expired`` and ``timed-out`` are runs that ended that way. ``cleanup`` is a cleanup
+that did not finish, and ``callback`` a callback that raised. ``refused`` and ``skipped`` are incoming webhooks."""
 SETTING: Final = "tallies"
 QUIET_US: Final = 3_600 * US_PER_S
-"""A tally ends once it has not grown for this long."""
+"""A tally is dropped once it has not grown for this long."""
 KIND_BY_CANCELLER: Final[dict[str | None, Counted]] = {"expiry": "expired", "timeout": "timed-out"}
+"""The kind of tally for a run that a deadline has cancelled, by `RunState.cancel_by`."""
 
 
 class Tally(NamedTuple):
-    """How often something happened to a workflow or a receiver. `reason` is that of the last time."""
+    """How often one kind of failure has happened. It is stored as a JSON array of these fields, in this order.
+
+    Attributes:
+        kind: what is counted.
+        subject: the name of the workflow, or of the receiver of the incoming webhooks.
+        first_at, last_at: when it happened first and last.
+        times: how often it happened.
+        reason: the most recent explanation, such as the type of an error; empty if there was none.
+    """
 
     kind: Counted
     subject: str
@@ -37,42 +50,51 @@ class Tally(NamedTuple):
 
 
 def merged(tallies: Iterable[Tally]) -> list[Tally]:
-    """Return the sum for each kind and subject."""
+    """Return one tally for each kind and subject, which is the sum of the given ones."""
     sums: dict[tuple[str, str], Tally] = {}
-    for one in sorted(tallies, key=lambda one: one.last_at):
-        known = sums.get((one.kind, one.subject), one._replace(times=0))
-        first_at, times = min(known.first_at, one.first_at), known.times + one.times
-        sums[one.kind, one.subject] = one._replace(first_at=first_at, times=times, reason=one.reason or known.reason)
+    for tally in sorted(tallies, key=lambda tally: tally.last_at):
+        total = sums.get((tally.kind, tally.subject), tally._replace(times=0))
+        first_at, times = min(total.first_at, tally.first_at), total.times + tally.times
+        sums[tally.kind, tally.subject] = tally._replace(
+            first_at=first_at, times=times, reason=tally.reason or total.reason
+        )
     return list(sums.values())
 
 
-def read_tallies(fetch: Query, now: int) -> list[Tally]:
-    """Return the tallies that have not ended."""
-    stored = decode_or(scalar(fetch("find_setting", SETTING), "[]"), list, [])
-    return [one for one in map(Tally._make, stored) if now - one.last_at < QUIET_US]
+def read_tallies(query: Query, now: int) -> list[Tally]:
+    """Return the stored tallies that have grown within the last `QUIET_US`."""
+    stored = decode_or(scalar(query("find_setting", SETTING), "[]"), list, [])
+    return [tally for tally in map(Tally._make, stored) if now - tally.last_at < QUIET_US]
 
 
 def add_tallies(transaction: Transaction, tallies: Sequence[Tally]) -> list[None]:
-    """Add to the stored tallies. The result is that of a `Grouped` function."""
+    """Add to the stored tallies. Return a None for each tally, so that this can be the function of a `Grouped`."""
     if tallies:
         transaction.lock(SETTING)
         sums = merged([*read_tallies(transaction.rows, transaction.now), *tallies])
-        transaction.execute("put_setting", SETTING, encode([list(one) for one in sums]))
+        transaction.execute("put_setting", SETTING, encode([list(tally) for tally in sums]))
     return [None] * len(tallies)
 
 
 def count_deleted(transaction: Transaction, runs: Iterable[RunState]) -> None:
-    """Keep the count of those runs that the query ``recent_losses`` would have found."""
-    found = []
+    """Add tallies for runs that are being deleted, so that their failures still count toward incidents.
+
+    This selects the same runs as the query ``recent_losses``: top-level runs that recently failed or were cancelled by
+    a deadline, and have no retry or fork.
+    """
+    tallies = []
     for run in runs:
         kind = "failed" if run.status is RunStatus.FAILED else KIND_BY_CANCELLER.get(run.cancel_by)
-        at, is_lost = run.ended_at or 0, run.status is not RunStatus.COMPLETED and not run.successor
-        if kind is not None and is_lost and run.parent is None and transaction.now - at < QUIET_US:
-            found.append(Tally(kind, run.workflow, at, at, reason=_error_type(run) if kind == "failed" else ""))
-    add_tallies(transaction, found)
+        ended_at, is_lost = run.ended_at or 0, run.status is not RunStatus.COMPLETED and not run.successor
+        if kind is not None and is_lost and run.parent is None and transaction.now - ended_at < QUIET_US:
+            tallies.append(
+                Tally(kind, run.workflow, ended_at, ended_at, reason=_error_type(run) if kind == "failed" else "")
+            )
+    add_tallies(transaction, tallies)
 
 
 def _error_type(run: RunState) -> str:
+    """Return the name of the exception that failed a run. For a failed step, that is the step's own exception."""
     reason = reason_in(run.id, run.workflow, run.error)
-    of_step = step_error_type(reason.message) if reason.type == "StepFailedError" else None
-    return of_step or reason.type
+    step_type = step_error_type(reason.message) if reason.type == "StepFailedError" else None
+    return step_type or reason.type
