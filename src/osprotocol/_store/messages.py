@@ -181,7 +181,7 @@ def find_call(reader: Reader, state: RunState, call: Message) -> tuple[int | Non
 
 
 def answer_call(transaction: Transaction, key: int, name: str, number: int, answer: str) -> None:
-    """Store the answer to a call. The first one stands, and a fork cannot answer a call to its source."""
+    """Store the answer to a call, unless it already has one. A fork cannot answer a call to its source."""
     topic = topic_of(name + calls.SUFFIX, transaction.state(key).root_of_keys)
     transaction.execute("answer_message", number, topic, answer)
     transaction.use_value(-number, answer)
@@ -275,7 +275,7 @@ def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> boo
 
 
 def skip_invalid(transaction: Transaction, key: int, request: RequestState, command: c.RefuseAnswer) -> None:
-    """Skip a delivered message that the code cannot use, and wait for the next."""
+    """Skip a delivered message that the code cannot use, reopen the wait, and deliver the next message, if any."""
     assert request.topic is not None
     transaction.lock(request.topic)
     transaction.apply(key, command)
@@ -287,9 +287,16 @@ def skip_invalid(transaction: Transaction, key: int, request: RequestState, comm
 
 
 def inherit_consumed(transaction: Transaction, source: int, key: int, kept: set[str], reusable: set[str]) -> None:
-    """Mark the messages that `source` consumed as consumed by its successor, except at positions that it repeats.
+    """Copy a run's consumed messages to its retry or fork, except those of the waits that the new run repeats.
 
-    Those at `kept` positions stay there, so that a fork of the successor can get them again.
+    Args:
+        transaction: the transaction.
+        source: the key of the run that is retried or forked.
+        key: the key of the new run.
+        kept: the positions whose records the new run keeps. Their messages stay tied to these positions, so that a fork
+            of the new run can get them again.
+        reusable: the positions whose results the new run may reuse elsewhere. Their messages stay consumed for good, as
+            do those without a position.
     """
     taken = [
         (key, message, position if position in kept else None)

@@ -98,7 +98,10 @@ def read_sql(package: str, name: str) -> str:
 
 
 def read_queries(package: str, name: str) -> dict[str, str]:
-    """Return query text by name, from a file in which ``-- name: x`` begins each query."""
+    """Return the queries in a file, by name.
+
+    Each query follows a line ``-- name: x``, and ends at the first semicolon that ends a line.
+    """
     named_queries = re.findall(r"^-- name: (\w+)\n(.*?);$", read_sql(package, name), flags=re.MULTILINE | re.DOTALL)
     return {name: query.strip() for name, query in named_queries}
 
