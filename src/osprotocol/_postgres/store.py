@@ -469,7 +469,7 @@ class Store(Follower):
         self._writers.close_spare()
 
     def _rest(self) -> None:
-        """Keep only one connection, and the clock right. Called regularly on the listener's thread while it rests."""
+        """Close spare connections and keep the clock correct. The listener calls this regularly while it rests."""
         self._has_rested = True
         # Copy first, so that a run that another thread begins to watch after the check stays in the set.
         newly_watched = self._newly_watched.copy()

@@ -1,7 +1,8 @@
-"""`CallerCommits`: sends the notification for a run in a caller's transaction, once that has committed.
+"""Notifies the workers of runs that were started in the application's own transaction, once it has committed.
 
-A ``NOTIFY`` inside the transaction would make the application commit one transaction at a time. Not every driver has a
-hook for its commit, so a thread asks the server. If this process ends first, the workers' regular scan finds the run.
+A ``NOTIFY`` inside that transaction would make PostgreSQL commit the application's transactions one at a time. Not
+every driver has a hook for its commit, so a background thread polls the server until the transaction has ended. If this
+process exits first, the workers' periodic scan finds the run.
 """
 
 from __future__ import annotations
@@ -18,18 +19,21 @@ from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._tracing.error_log import ErrorLog
 
 _SHORTEST_S, _LONGEST_S = 0.002, 0.1
-"""The bounds of the pause between two checks, which is a quarter of the time since the newest transaction was added."""
+"""The shortest and the longest pause between two polls."""
 _IDLE_S: Final = 2.0
-"""How long the thread and its connection outlive the last transaction, and the pause after an error."""
+"""How long the thread and its connection outlive the last transaction, and how long it pauses after an error."""
 
 
 class CallerCommits:
-    """Watches the open transactions that have started runs. This process hears the notifications like any other.
+    """Polls the open transactions that have started runs, and sends a notification for each that commits.
+
+    The thread starts on demand and ends when it is idle. This process receives the notifications like any other.
 
     Args:
-        connect: opens a connection of its own.
-        borrow: calls a function with an open connection and returns its result; else returns something false.
-        channel: of the notifications.
+        connect: opens a connection for the thread.
+        borrow: calls a function with one of the store's open connections and returns its result, or returns a false
+            value if none is available. This saves opening another connection.
+        channel: the name of the notification channel.
     """
 
     def __init__(
@@ -43,20 +47,21 @@ class CallerCommits:
         self._closing = False
         self._errors = ErrorLog()
 
-    def add(self, transaction: int, run: RunState) -> None:
-        """Notify the workers of a run when the transaction with that id has ended, unless the run was rolled back."""
+    def add(self, transaction_id: int, run: RunState) -> None:
+        """Announce `run` to the workers when the transaction with this id has ended, unless the run was rolled back."""
         with self._changed:
-            if transaction not in self._runs_by_transaction:
+            if transaction_id not in self._runs_by_transaction:
+                # Wake the thread only if it is idle or has backed off, so that a burst of starts shares its polls.
                 if not self._runs_by_transaction or self._pause_s() > _SHORTEST_S:
                     self._changed.notify()
                 self._added_at = monotonic_s()
-            self._runs_by_transaction.setdefault(transaction, []).append(run)
+            self._runs_by_transaction.setdefault(transaction_id, []).append(run)
             if self._thread is None:
                 self._thread = threading.Thread(target=self._work, name="osprotocol-caller-commits", daemon=True)
                 self._thread.start()
 
     def close(self) -> None:
-        """Check a last time, and end the thread."""
+        """Poll one last time, and wait for the thread to end."""
         with self._changed:
             self._closing, thread = True, self._thread
             self._changed.notify()
@@ -64,6 +69,7 @@ class CallerCommits:
             thread.join()
 
     def _work(self) -> None:
+        """Poll on the background thread until it has been idle for a while, or `close` is called."""
         connection, is_last = None, False
         while not is_last and self._wait():
             is_last = self._closing
@@ -83,7 +89,7 @@ class CallerCommits:
             connection.close()
 
     def _wait(self) -> bool:
-        """Wait until the next check is due. Return False if the thread is no longer needed."""
+        """Wait until the next poll is due. Return False if the thread is no longer needed."""
         with self._changed:
             self._changed.wait_for(lambda: self._runs_by_transaction or self._closing, _IDLE_S)
             if not self._runs_by_transaction:
@@ -94,14 +100,27 @@ class CallerCommits:
             return True
 
     def _pause_s(self) -> float:
+        """Return the pause before the next poll: a quarter of the time since the newest transaction was added.
+
+        So a short transaction is noticed quickly, and a long one is polled rarely.
+        """
         return min(max(_SHORTEST_S, (monotonic_s() - self._added_at) / 4), _LONGEST_S)
 
     def _check(self, connection: Connection) -> bool:
-        ended = connection.rows("ended_transactions", (numbers(list(self._runs_by_transaction)),))
+        """Send a notification for the runs whose transactions have ended and committed them.
+
+        Always returns True, so that the result of `borrow` shows whether this method was called.
+        """
+        ended_transactions = connection.rows("ended_transactions", (numbers(list(self._runs_by_transaction)),))
         with self._changed:
-            run_by_key = {run.key: run for (one,) in ended for run in self._runs_by_transaction.pop(one)}
+            run_by_key = {
+                run.key: run
+                for (transaction_id,) in ended_transactions
+                for run in self._runs_by_transaction.pop(transaction_id)
+            }
         payload = NotifyPayload()
-        for key, _ in connection.rows("latest_events", (numbers(list(run_by_key)),)) if ended else ():
+        # A run that was rolled back, perhaps only to a savepoint, has no events and so is left out.
+        for key, _ in connection.rows("latest_events", (numbers(list(run_by_key)),)) if ended_transactions else ():
             payload.note(run_by_key[key], 1)
         if payload.first_by_run:
             connection.rows("ring", (self._channel, list(payload.texts())))

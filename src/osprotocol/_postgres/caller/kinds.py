@@ -1,4 +1,9 @@
-"""The kinds of connections that a start accepts as ``connection=``. This module loads no driver."""
+"""Recognizes the kinds of connection that a start accepts as ``connection=``.
+
+The application may use psycopg, SQLAlchemy or Django, each of which is optional. So this module imports none of them,
+and recognizes a connection by its class. Test clients use it too, so that they reject the same connections as the
+PostgreSQL store.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +19,12 @@ ConnectionKind = Literal["psycopg", "async psycopg", "sqlalchemy", "async sqlalc
 
 
 def usable_kind_of(connection: object) -> ConnectionKind:
-    """Return the kind of a connection that the calling task passes to a start.
+    """Return the kind of a connection, after checking that it suits the client that the current task serves.
+
+    A Django connection needs the blocking client, and an async connection needs the async client.
 
     Raises:
-        InvalidOptionError: it has no such kind, or cannot be used from this kind of client.
+        InvalidOptionError: the connection is of no supported kind, or does not suit the client.
     """
     kind, is_blocking = kind_of(connection), waiting_caller() is not None
     if kind == "django" and not is_blocking:
@@ -28,17 +35,18 @@ def usable_kind_of(connection: object) -> ConnectionKind:
 
 
 def reject_async(kind: ConnectionKind) -> None:
-    """Reject an async connection in a blocking start."""
+    """Raise `InvalidOptionError` if `kind` is async, because a blocking start cannot use such a connection."""
     if kind in ("async psycopg", "async sqlalchemy"):
         raise InvalidOptionError("RunOptions.connection", "is async; use 'await workflow.start(...)' with it")
 
 
 def kind_of(connection: object) -> ConnectionKind:
-    """Return the kind of a connection, or of an SQLAlchemy session.
+    """Return the kind of a connection or of an SQLAlchemy session.
 
     Raises:
-        InvalidOptionError: it has none.
+        InvalidOptionError: the object is of no supported kind.
     """
+    # If psycopg has not been imported, the connection cannot be one of its own.
     psycopg = sys.modules.get("psycopg")
     if psycopg is not None and isinstance(connection, psycopg.Connection):
         return "psycopg"
@@ -55,16 +63,17 @@ def kind_of(connection: object) -> ConnectionKind:
 
 
 def _is_from(package: str, connection: object) -> bool:
-    return any(one.__module__.startswith(f"{package}.") for one in type(connection).__mro__)
+    """Return whether the connection's class, or one of its base classes, is defined in a submodule of `package`."""
+    return any(base.__module__.startswith(f"{package}.") for base in type(connection).__mro__)
 
 
-async def call_as_caller(job: Callable[[], Any]) -> Any:
-    """Call a function that uses the caller's connection, and return its result, awaited if need be.
+async def call_as_caller(function: Callable[[], Any]) -> Any:
+    """Call a function that uses the application's connection, and return its result, awaited if necessary.
 
-    For the blocking client, it runs in the caller's thread: the connection may belong to that thread, and a wait for
-    another transaction must not stop the loop that all callers share.
+    Under the blocking client, the function runs on the application's waiting thread. The connection may belong to that
+    thread, and a wait for another transaction must not block the event loop that all callers share.
     """
     if (caller := waiting_caller()) is not None:
-        return await caller.run(job)
-    outcome = job()
+        return await caller.run(function)
+    outcome = function()
     return await outcome if inspect.isawaitable(outcome) else outcome

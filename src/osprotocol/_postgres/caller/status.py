@@ -1,6 +1,9 @@
-"""Asks PostgreSQL whether a caller's transaction has committed, without storing anything in its database.
+"""Finds out whether the application's PostgreSQL transaction has committed, without storing anything there.
 
-Test clients use it, because their runs are in another database, and because not every driver has a hook for its commit.
+Test clients need this for starts with ``connection=``: their runs are in another database, and must begin only if the
+application commits. Not every driver has a hook for its commit. So the id of the transaction is read on the
+application's connection, and its status is queried on a second connection. An id is only meaningful together with the
+server's start time, which distinguishes that server from others and from itself after a restart.
 """
 
 from __future__ import annotations
@@ -21,21 +24,26 @@ _CONNECT_TIMEOUT_S = 10
 
 
 def read_position(connection: Any) -> Any:
-    """Return the text that `Server.transaction_at` takes; for an async connection, an awaitable of it."""
+    """Identify the current transaction of `connection`, as a text for `Server.transaction_at`.
+
+    The text has the server's start time, the id of the top-level transaction, and the id of its innermost
+    subtransaction. For an async connection, an awaitable of the text is returned.
+    """
     return execute_on(connection, _SQL["position"], {})
 
 
 def parameters_of(driver_connection: Any) -> dict[str, Any]:
-    """Return the parameters for a second connection beside one of psycopg or psycopg2."""
+    """Return the parameters for a second connection to the database of a psycopg or psycopg2 connection."""
     info = driver_connection.info
-    given = info.get_parameters() if hasattr(info, "get_parameters") else {}
-    return given | {name: getattr(info, name) for name in ("host", "port", "dbname", "user", "password")}
+    explicit_parameters = info.get_parameters() if hasattr(info, "get_parameters") else {}
+    return explicit_parameters | {name: getattr(info, name) for name in ("host", "port", "dbname", "user", "password")}
 
 
 class Server:
-    """A connection to a caller's server, for any thread.
+    """Queries the status of transactions on the application's server, from any thread.
 
-    It is open only while transactions are in progress, so that it never keeps a test from dropping its database.
+    Its connection is open only while a queried transaction is in progress, so that it never keeps a test from dropping
+    its database.
     """
 
     def __init__(self, parameters: Mapping[str, Any]) -> None:
@@ -44,23 +52,27 @@ class Server:
         self._connection: psycopg.Connection | None = None
         self._in_progress: set[int] = set()
 
-    def transaction_at(self, position: str | bytes) -> ServerTransaction:
-        """Return the transaction, or the part of it after a savepoint, that `read_position` has found.
+    def transaction_at(self, ids: str | bytes) -> ServerTransaction:
+        """Return a handle on the transaction that `ids`, a result of `read_position`, identifies.
 
         Raises:
-            EngineError: the server cannot be asked about it.
+            EngineError: the status of the transaction cannot be queried.
         """
-        started_at, outermost, innermost = (position.decode() if isinstance(position, bytes) else position).split()
-        transaction = ServerTransaction(self, started_at, int(outermost), int(innermost))
-        transaction.status()  # so that the start itself fails if no second connection is possible
+        server_started_at, top_level_id, subtransaction_id = (ids.decode() if isinstance(ids, bytes) else ids).split()
+        transaction = ServerTransaction(self, server_started_at, int(top_level_id), int(subtransaction_id))
+        transaction.status()  # Query once, so that the start itself fails if a second connection is impossible.
         return transaction
 
-    def status_of(self, transaction_id: int, started_at: str) -> Status:
-        """Return the status of a transaction on the server that started at that time."""
+    def status_of(self, transaction_id: int, server_started_at: str) -> Status:
+        """Return the status of a transaction or subtransaction.
+
+        Raises:
+            EngineError: the query failed, or reached a server with another start time than `server_started_at`.
+        """
         with self._lock:
             self._in_progress.discard(transaction_id)
             try:
-                status = self._read_status(transaction_id, started_at)
+                status = self._read_status(transaction_id, server_started_at)
                 if status == "in progress":
                     self._in_progress.add(transaction_id)
                 return status
@@ -68,12 +80,14 @@ class Server:
                 if not self._in_progress:
                     self._disconnect()
 
-    def _read_status(self, transaction_id: int, started_at: str) -> Status:
+    def _read_status(self, transaction_id: int, server_started_at: str) -> Status:
         try:
             if self._connection is None or self._connection.closed:
                 self._connection = psycopg.connect(autocommit=True, prepare_threshold=None, **self._parameters)
             status: Status | None
-            [(status,)] = self._connection.execute(_SQL["status"], {"id": transaction_id, "started_at": started_at})
+            [(status,)] = self._connection.execute(
+                _SQL["status"], {"id": transaction_id, "started_at": server_started_at}
+            )
         except psycopg.Error as error:
             raise self._unknown(f"a second connection to it failed ({str(error).strip()})") from error
         if status is None:
@@ -81,6 +95,7 @@ class Server:
         return status
 
     def _unknown(self, reason: str) -> EngineError:
+        """Return the error to raise when the status of a transaction cannot be determined."""
         problem = f"the test client cannot tell whether your transaction commits, because {reason}"
         advice = "allow that connection, or test with connect(url)"
         return EngineError(f"database {self._parameters.get('dbname')}", f"{problem}; {advice}")
@@ -97,22 +112,22 @@ class Server:
 
 
 class ServerTransaction:
-    """A caller's transaction, from its newest savepoint on. A rollback to that savepoint aborts it too.
+    """The application's transaction, from its newest savepoint on. A rollback to that savepoint aborts it too.
 
     Attributes:
-        identity: equal for all parts of one transaction.
+        identity: equal for all subtransactions of one top-level transaction.
     """
 
-    def __init__(self, server: Server, started_at: str, outermost: int, innermost: int) -> None:
-        self.identity: object = (started_at, outermost)
-        self._server, self._started_at, self._id = server, started_at, innermost
+    def __init__(self, server: Server, server_started_at: str, top_level_id: int, subtransaction_id: int) -> None:
+        self.identity: object = (server_started_at, top_level_id)
+        self._server, self._started_at, self._id = server, server_started_at, subtransaction_id
         self._status: Status = "in progress"
 
     def status(self) -> Status:
-        """Return the status now.
+        """Return the current status. The server is queried only until the transaction has ended.
 
         Raises:
-            EngineError: the server cannot be asked.
+            EngineError: the status cannot be queried.
         """
         if self._status == "in progress":
             self._status = self._server.status_of(self._id, self._started_at)

@@ -1,4 +1,9 @@
-"""Stores a run in the caller's own transaction, so that it is committed together with the caller's rows."""
+"""Stores a run in the application's own transaction, so that the run commits together with the application's rows.
+
+This implements starts with ``connection=``; "the caller" is the application. The connection belongs to the caller, and
+may come from psycopg, SQLAlchemy or Django, with any settings. So the queries in ``sql/start.sql`` rely on as little as
+possible: each takes texts, usually JSON, and returns a single value.
+"""
 
 from __future__ import annotations
 
@@ -28,17 +33,17 @@ from osprotocol._store.rows import checksum
 _SQL = read_queries("_postgres", "start.sql")
 _EVENT_COLUMNS = ("run", *Event._fields, "checksum")
 _FINISH_S = 1.0
-"""How long an interrupted statement has to finish, and then to be cancelled."""
+"""How long an interrupted statement gets to finish by itself, and then how long its cancellation may take."""
 
 Query = Callable[[str, Mapping[str, str]], Awaitable[Any]]
-"""Runs a query of `start.sql`, and returns its first value."""
+"""Runs a named query of ``start.sql`` with named parameters, and returns its first value, or None without a row."""
 
 
 def query_on(connection: Any, schema: str) -> Query:
-    """Return a `Query` on a connection of psycopg, SQLAlchemy or Django, or on an SQLAlchemy session.
+    """Return a `Query` that runs on a psycopg, SQLAlchemy or Django connection, or on an SQLAlchemy session.
 
     Raises:
-        InvalidOptionError: it is none of them, or cannot be used from this kind of client.
+        InvalidOptionError: the connection is none of these, or cannot be used from this kind of client.
     """
     is_sqlalchemy = usable_kind_of(connection) in ("sqlalchemy", "async sqlalchemy")
 
@@ -52,7 +57,7 @@ def query_on(connection: Any, schema: str) -> Query:
 
 
 def execute_on(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
-    """Execute SQL on a caller's connection. Return its first value, or an awaitable of that."""
+    """Execute SQL on the caller's connection, and return the first value; for an async one, an awaitable of it."""
     match kind_of(connection):
         case "psycopg":
             return _on_psycopg(connection, sql, values)
@@ -65,7 +70,8 @@ def execute_on(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
 
 
 def _on_psycopg(connection: psycopg.Connection, sql: str, values: Mapping[str, str]) -> Any:
-    # Our own cursor: the connection's default may return other row types, or take other placeholders.
+    # Create the cursor explicitly, because the connection's default may return other row types or take other
+    # placeholders.
     with _kept_usable(connection):
         return _first(psycopg.Cursor(connection, row_factory=tuple_row).execute(sql, values).fetchone())
 
@@ -86,7 +92,7 @@ def _on_sqlalchemy(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
 
 
 def _on_django(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
-    """Use Django's cursor, which works with psycopg2 as well."""
+    """Execute SQL through Django's cursor, which works with psycopg2 as well."""
     with connection.cursor() as cursor, _kept_usable(connection.connection):
         cursor.execute(sql, values)
         return _first(cursor.fetchone())
@@ -94,7 +100,11 @@ def _on_django(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
 
 @contextmanager
 def _kept_usable(connection: object) -> Iterator[None]:
-    """End a statement that a signal handler interrupts. psycopg 3 would reject all later ones, except after Ctrl-C."""
+    """Keep a connection usable if a signal handler raises an exception in the middle of a statement.
+
+    psycopg 3 cleans up only after Ctrl-C. After any other exception it leaves the statement active, and rejects all
+    later ones.
+    """
     try:
         yield
     except BaseException:
@@ -104,27 +114,30 @@ def _kept_usable(connection: object) -> Iterator[None]:
 
 
 def _end_statement(connection: psycopg.Connection) -> None:
+    """Let an interrupted statement finish, or else cancel it. If neither works, close the connection."""
     try:
-        if _discard_results(connection.pgconn):  # first, because a cancel fails the caller's transaction
+        # Try waiting first, because a cancel would fail the caller's transaction.
+        if _discard_results(connection.pgconn):
             return
         connection.cancel_safe(timeout=_FINISH_S)
         if not _discard_results(connection.pgconn):
             connection.close()
-    except psycopg.Error:  # the caller must get the handler's exception, and its next statement reports the loss
+    # The caller must get the signal handler's exception. Its next statement reports the lost connection.
+    except psycopg.Error:
         connection.close()
 
 
-def _discard_results(wire: psycopg.pq.abc.PGconn) -> bool:
-    """Read until the connection is free. Return False if the server is silent for too long."""
-    while wire.transaction_status == TransactionStatus.ACTIVE:
-        if not wire.is_busy():
-            wire.get_result()
+def _discard_results(pgconn: psycopg.pq.abc.PGconn) -> bool:
+    """Read and discard results until the statement has ended. Return False if the server is silent for too long."""
+    while pgconn.transaction_status == TransactionStatus.ACTIVE:
+        if not pgconn.is_busy():
+            pgconn.get_result()
             continue
-        waiting = select.poll()
-        waiting.register(wire.socket, select.POLLIN | (select.POLLOUT if wire.flush() else 0))
-        if not waiting.poll(1_000 * _FINISH_S):
+        poller = select.poll()
+        poller.register(pgconn.socket, select.POLLIN | (select.POLLOUT if pgconn.flush() else 0))
+        if not poller.poll(1_000 * _FINISH_S):
             return False
-        wire.consume_input()
+        pgconn.consume_input()
     return True
 
 
@@ -133,29 +146,31 @@ def _first(row: tuple[Any, ...] | None) -> Any:
 
 
 async def can_store_on(connection: Any, schema: str, readers: ReaderPool) -> bool:
-    """Return whether a connection leads to the database of the runs, and may start runs there.
+    """Return whether the caller's connection leads to the database of the runs, and may start runs there.
 
-    The servers are asked, because URLs do not tell: host names differ, and poolers and replicas stand in between.
+    Both connections query the identity of their database. Comparing URLs would not work, because host names differ, and
+    poolers and replicas may stand in between.
     """
-    ours = await readers.read(lambda reader: scalar(reader.rows(_SQL["identity"], ())))
+    our_identity = await readers.read(lambda reader: scalar(reader.rows(_SQL["identity"], ())))
     query = query_on(connection, schema)
-    return await query("identity", {}) == ours and bool(await query("may_start", {"given": schema}))
+    return await query("identity", {}) == our_identity and bool(await query("may_start", {"given": schema}))
 
 
 async def store_start(query: Query, decision: Decision, commits: CallerCommits) -> RunState | None:
-    """Store the decision of a start. The workers are notified after the caller has committed.
+    """Insert the run and events of a decided start, and have the workers notified after the caller has committed.
 
-    Return the run, with the key and input digest of the existing one if its id is taken; None if its key is taken.
+    Returns the state of the run. If a run with the same id exists, nothing is inserted, and the returned state has that
+    run's key and input digest. Returns None if only the key is taken, so that the start must be repeated with another.
     """
     state = decision.state
     events = [(state.key, *event, checksum(state.key, event)) for event in decision.events]
-    # As ASCII, which every client_encoding can carry: the caller's settings are not ours to change.
+    # json.dumps produces ASCII, which every client_encoding can carry. We must not change the caller's settings.
     values = {
-        "run": json.dumps({name: _plain(one) for name, one in zip(RUN_COLUMNS, row_of(state), strict=True)}),
+        "run": json.dumps({name: _plain(value) for name, value in zip(RUN_COLUMNS, row_of(state), strict=True)}),
         "events": json.dumps([dict(zip(_EVENT_COLUMNS, event, strict=True)) for event in events]),
     }
-    if (transaction := await query("start", values)) is not None:
-        commits.add(int(transaction), state)
+    if (transaction_id := await query("start", values)) is not None:
+        commits.add(int(transaction_id), state)
         return state
     existing = _key_and_text(await query("known", {"id": json.dumps([state.id])}))
     if existing is None:
@@ -165,29 +180,35 @@ async def store_start(query: Query, decision: Decision, commits: CallerCommits) 
 
 
 async def find_joined(query: Query, start: Start, quota: Quota, now: int) -> tuple[int, str] | None:
-    """Return key and id of the run that a start with ``when_full="join"`` joins; None if it must start one."""
-    given = {"line": start.line, "side": f"{start.line}{SIDE}", "workflow": start.workflow, "now": now}
-    numbers = {"runs": quota.runs, "starts": quota.starts, "since": now - quota.per_ms * US_PER_MS}
-    return _key_and_text(await query("joined", {"given": json.dumps(given | numbers)}))
+    """Return the key and id of the run that a start with ``when_full="join"`` joins; None if it must start a run."""
+    # "line" is the stored name for the queue of a limit, and "side" is the name of its side queue.
+    arguments = {"line": start.line, "side": f"{start.line}{SIDE}", "workflow": start.workflow, "now": now}
+    limits = {"runs": quota.runs, "starts": quota.starts, "since": now - quota.per_ms * US_PER_MS}
+    return _key_and_text(await query("joined", {"given": json.dumps(arguments | limits)}))
 
 
-def _key_and_text(found: str | bytes | None) -> tuple[int, str] | None:
-    if found is None:
+def _key_and_text(joined_text: str | bytes | None) -> tuple[int, str] | None:
+    """Split a query's result of the form ``"KEY TEXT"`` into the integer and the text. None stays None."""
+    if joined_text is None:
         return None
-    key, text = (found.decode() if isinstance(found, bytes) else found).split(" ", 1)  # bytes with SQL_ASCII
+    # psycopg returns bytes if the client encoding is SQL_ASCII.
+    key, text = (joined_text.decode() if isinstance(joined_text, bytes) else joined_text).split(" ", 1)
     return int(key), text
 
 
 async def add_starters(query: Query, key: int, names: tuple[str, ...]) -> None:
-    """Add starters to a run that the caller's transaction has stored, and that no other transaction has seen."""
-    found = await query("policy", {"given": json.dumps([key])})
-    if found is not None:  # else it was deleted meanwhile
-        policy = bytes(found).decode()
-        joined = with_starters(policy, (*parse_policy(policy).starters, *names))
-        if joined != policy:
-            await query("set_policy", {"given": json.dumps([key, joined])})
+    """Add starters to the policy of a run that the caller's transaction has stored and not yet committed.
+
+    No other transaction can have seen the run, so its row is updated without a new event.
+    """
+    stored_policy = await query("policy", {"given": json.dumps([key])})
+    if stored_policy is not None:  # Otherwise the run has been deleted.
+        policy = bytes(stored_policy).decode()
+        new_policy = with_starters(policy, (*parse_policy(policy).starters, *names))
+        if new_policy != policy:
+            await query("set_policy", {"given": json.dumps([key, new_policy])})
 
 
 def _plain(value: Any) -> Any:
-    """Convert a boolean to 0 or 1, as our tables store it."""
+    """Convert a boolean to 0 or 1, as our tables store it. Other values are returned unchanged."""
     return int(value) if isinstance(value, bool) else value

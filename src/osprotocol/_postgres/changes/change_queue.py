@@ -1,4 +1,9 @@
-"""`ChangeQueue`: holds the changes of other processes until the event loop takes them."""
+"""Holds the changes of other processes until the event loop takes them.
+
+The listener's thread reads the changes from the database, adds them here and calls `ChangeQueue.notify`. That makes a
+file descriptor readable, which the event loop watches. The queue thereby implements `WriteWatcher`, the interface
+through which the engine also watches an SQLite file.
+"""
 
 from __future__ import annotations
 
@@ -7,10 +12,11 @@ from osprotocol._store.transaction import Change
 
 
 class ChangeQueue(Wakeup):
-    """Changes by run. Its descriptor becomes readable when there is something to read.
+    """Pending changes by run key, with a descriptor that signals them. `add` and `take` need the store's lock.
 
     Attributes:
-        is_notified: `notify` was called since the last `take`.
+        is_exact: always True, which tells the engine that every commit is signalled, so that it need not poll.
+        is_notified: whether `notify` was called since the last `take`.
     """
 
     is_exact = True
@@ -21,13 +27,13 @@ class ChangeQueue(Wakeup):
         self.is_notified = False
 
     def add(self, key: int, change: Change) -> None:
-        """Append a change that follows all known changes of a run."""
-        before = self._changes.get(key)
-        events = change.events if before is None else [*before.events, *change.events]
+        """Merge a change into the queued change of the same run. It must be newer than all that were added before."""
+        queued = self._changes.get(key)
+        events = change.events if queued is None else [*queued.events, *change.events]
         self._changes[key] = Change(change.state, events)
 
     def report_writes(self, is_on: bool) -> bool:
-        """Nothing to do: every commit is signalled."""
+        """Do nothing and report success. Only SQLite has commits that may lack their signal."""
         return True
 
     def notify(self) -> None:

@@ -1,4 +1,11 @@
-"""`Follower`: the part of the PostgreSQL store that reads what other processes have committed."""
+"""The part of the PostgreSQL store that reads what other processes have committed.
+
+`NotificationListener` calls `Follower.read_changes` with each notification, which names the changed runs. It also calls
+it periodically for a scan, which searches the end of the journal for changes whose notifications were lost. Only
+watched runs are read: those that the worker owns, and those that the engine's `ChangeFilter` selects, such as runs with
+a handle. Their changes are queued for the event loop. To deliver each event once and in order, the follower remembers
+the last event that this process has seen of each run.
+"""
 
 from __future__ import annotations
 
@@ -30,16 +37,18 @@ from osprotocol._store.transaction import Change
 from osprotocol._store.worker_status import WorkerStatusCheck
 
 _MAX_REMEMBERED: Final = 100_000
+"""For how many runs the last seen event is remembered. Beyond that, the least recently changed are forgotten."""
 _MAX_ANNOUNCED: Final = 10_000
+"""For how many runs the last announced event is remembered."""
 
 
 class _Work(NamedTuple):
-    """What the commits of other processes leave for this process's worker.
+    """The work that the commits of other processes leave for this process's worker.
 
     Attributes:
-        ready: about how many runs have become ready.
-        due_at: when the earliest timer is due.
-        may_affect_workers: it must read its own status and the pauses again.
+        ready: roughly how many runs have become ready. After a scan, this only says whether any run is ready.
+        due_at: when the earliest timer is due; None if there is none.
+        may_affect_workers: whether the worker must read its own status and the pauses again.
     """
 
     ready: int
@@ -52,7 +61,10 @@ class _Work(NamedTuple):
 
 
 def _work_for_us(connection: Connection, payload: NotifyPayload | None, *, is_served: bool) -> _Work:
-    """Return the work that a notification announces. Without one, query it."""
+    """Return the work that a notification announces, or query the database for work if `payload` is None.
+
+    `is_served` says whether this worker may execute any of the announced runs. If not, they do not count as ready.
+    """
     if payload is None:
         ready, due_at = connection.rows("work_left")[0]
         return _Work(ready, due_at, may_affect_workers=True)
@@ -60,15 +72,22 @@ def _work_for_us(connection: Connection, payload: NotifyPayload | None, *, is_se
 
 
 def _may_concern(payload: NotifyPayload | None, workflows: Iterable[str] | None) -> bool:
-    """Return whether the changes may be to runs of these workflows; None for all."""
+    """Return whether changes may affect runs of `workflows`. A scan (no payload) may, and None means all workflows."""
     return payload is None or workflows is None or payload.concerns(workflows)
 
 
 class Follower(ABC):
-    """Knows up to which event this process has seen each run, and queues the later ones for the event loop.
+    """The base class of the store, which tracks the last seen event of each run and queues the later ones.
+
+    Its methods run on the listener's thread, unless they say otherwise. The `Store` protocol describes `owned`,
+    `pending_work`, `worker_status_check`, `counters` and `change_filter`.
 
     Attributes:
-        signal_by_run: for threads that wait for a run; set when it may have changed.
+        lock: held during a commit, and while the changes of other processes are queued.
+        signal_by_run: by run key, the wakeup of a blocking caller that waits for the run. It is set whenever the run
+            may have changed. `_blocking/direct.py` adds the entries.
+        watermark: the event id up to which the commits of all processes are visible.
+        change_queue: the changes that the event loop has yet to take.
     """
 
     def __init__(self) -> None:
@@ -80,95 +99,117 @@ class Follower(ABC):
         self.change_filter = ChangeFilter()
         self.signal_by_run: dict[int, weakref.ref[CallerWakeup]] = {}
         self._new_runs = NewRuns()
-        # Runs whose earlier changes may have passed unread. `watch` adds them, and the listener's thread removes them.
+        # Runs whose earlier notifications may have been ignored, because they were not watched then. The store's
+        # `watch` adds them, and the next scan reads and removes them.
         self._newly_watched: set[int] = set()
         self._replication = Replication()
         self.watermark = Watermark()
         self.change_queue = ChangeQueue()
+        # The number of the last event that this process has queued or written, least recently changed run first.
         self._seen_event_by_run: dict[int, int] = {}
+        # The first new event in the latest notification or scan that named a run, even if the run is not watched.
         self._announced_event_by_run: dict[int, int] = {}
-        # These two show what a failover has lost. They are plain tuples, because every commit replaces them.
-        self._newest_seen = 0, 0  # the run's key and the event's number; zeros if unknown, or possibly deleted
-        self._newest_written = 0, 0, 0  # the same and the event's instant, for this process's last event
+        # These two reveal whether a failover has lost commits. They are plain tuples, because every commit replaces
+        # them.
+        self._newest_seen = 0, 0  # (run key, event number), or zeros if unknown or possibly deleted
+        self._newest_written = 0, 0, 0  # (run key, event number, instant) of the last event this process wrote
+        # Where the last scan of the journal ended.
         self._scanned = self.watermark.horizon
+        # Whether the listener has rested, and so has missed notifications, since the last scan.
         self._has_rested = False
+        # The new runs that the previous scan has counted.
         self._counted: set[int] = set()
 
     @abstractmethod
     def follow(self) -> None:
-        """Keep listening for a while."""
+        """Keep the listener from resting for a while."""
 
     def read_changes(self, connection: Connection, payload: NotifyPayload | None, is_polling: bool = False) -> None:
-        """Read the changes of other processes. Called on the listener's thread.
+        """Read the changes of other processes to watched runs, queue them, and report new work to the worker.
 
         Args:
-            connection: of that thread.
-            payload: their notification; None to scan for changes that were not notified.
-            is_polling: no notification reaches this process.
+            connection: the listener's connection.
+            payload: the notification that announces the changes; None to scan the journal for changes instead.
+            is_polling: whether this process receives no notifications at all, so that scans must also count new runs.
         """
-        failovers = self.counters.failovers
-        scanned, touched = self._missed(connection) if payload is None else (self._scanned, payload.first_by_run)
+        failovers_before = self.counters.failovers
+        scan_horizon, first_event_by_run = (
+            self._missed(connection) if payload is None else (self._scanned, payload.first_by_run)
+        )
         has_deleted = payload is not None and payload.has_deleted
         if has_deleted:
-            self._newest_seen = 0, 0  # that run may be deleted
-        self._signal_threads(touched)
-        self._note_announced(touched)  # before asking what is watched, so that `missed_notification` covers the rest
+            self._newest_seen = 0, 0  # That run may be among the deleted ones.
+        self._signal_threads(first_event_by_run)
+        # This comes before the check of what is watched. A run that is watched too late for that check is then caught
+        # by `missed_notification`.
+        self._note_announced(first_event_by_run)
         if not self.change_filter.is_interested():
-            self._scanned = scanned
+            self._scanned = scan_horizon
             if has_deleted:
                 self.counters.count_deletion()
             self.counters.count_external_commit()
             return
 
         is_served = _may_concern(payload, self.change_filter.workflows())
-        may_call_back = _may_concern(payload, self.change_filter.workflows(with_callbacks=True))
-        wanted = self._watched_among(set(touched), is_served=may_call_back)
-        if not wanted and self._leaves_worker_idle(connection, payload):
+        may_have_callbacks = _may_concern(payload, self.change_filter.workflows(with_callbacks=True))
+        watched = self._watched_among(set(first_event_by_run), may_have_callbacks=may_have_callbacks)
+        if not watched and self._leaves_worker_idle(connection, payload):
             self.counters.count_external_commit()
             return
-        states, events = self._read_since(connection, self._last_seen(wanted, touched))
+        state_by_run, events_by_run = self._read_since(connection, self._last_seen(watched, first_event_by_run))
         work = _work_for_us(connection, payload, is_served=is_served)
-        if wanted and self._is_waiting_client():
+        if watched and self._is_waiting_client():
             self.follow()
 
         with self.lock:
-            if self.counters.failovers != failovers:
-                return  # the new server may lack these changes; the next scan finds those that it has
-            if payload is None and is_polling:  # no count was sent
-                work = work.estimated_from(self._count_new(touched))
-            for key, state in states.items():
-                self._queue_change(state, events.get(key, []))
+            if self.counters.failovers != failovers_before:
+                return  # The new server may lack these changes. The next scan finds those that it has.
+            if payload is None and is_polling:  # No notification has brought a count of ready runs.
+                work = work.estimated_from(self._count_new(first_event_by_run))
+            for key, state in state_by_run.items():
+                self._queue_change(state, events_by_run.get(key, []))
             self._add_work(work, payload)
-            if has_deleted or len(states) < len(wanted):
+            # A watched run without a row has been deleted too.
+            if has_deleted or len(state_by_run) < len(watched):
                 self.counters.count_deletion()
-        self._scanned = scanned
+        self._scanned = scan_horizon
         self.wake_readers()
 
     def _leaves_worker_idle(self, connection: Connection, payload: NotifyPayload | None) -> bool:
-        """Return whether quicker workers have taken all that a payload announces. Asking costs less than a search."""
+        """Return whether a notification can be ignored, because quicker workers have claimed all of its ready runs.
+
+        This applies only to an idle worker that keeps losing runs to others (`ChangeFilter.may_lag`). For that worker,
+        the query here costs less than a search for runs to claim.
+        """
         if payload is None or not self.change_filter.may_lag():
             return False
         if payload.has_workers or payload.has_deleted or payload.due_at is not None:
             return False
         return not (payload.ready and connection.rows("any_ready"))
 
-    def _note_announced(self, first_by_run: dict[int, int]) -> None:
+    def _note_announced(self, first_event_by_run: dict[int, int]) -> None:
+        """Remember the announced events for `missed_notification`, and drop the older half if there are too many."""
         announced = self._announced_event_by_run
-        announced.update(first_by_run)
+        announced.update(first_event_by_run)
         if len(announced) > _MAX_ANNOUNCED:
             self._announced_event_by_run = dict(list(announced.items())[-_MAX_ANNOUNCED // 2 :])
 
     def missed_notification(self, key: int) -> NotifyPayload | None:
-        """Return the notification that came before a run was watched, as when it ends before its start returns."""
+        """Return a notification for the unseen events that were announced before a run was watched; None if none were.
+
+        For example, another process may finish a run before this process's start of the run has returned. Any thread
+        may call this.
+        """
         announced = self._announced_event_by_run.get(key, 0)
         is_behind = self._seen_event_by_run.get(key, announced) < announced
         return NotifyPayload({key: announced}) if is_behind else None
 
     def _is_waiting_client(self) -> bool:
+        """Return whether this process has no worker, and something in it waits for changes."""
         return self.owned.worker_key is None and self.change_filter.is_waiting()
 
     def _signal_threads(self, runs: Iterable[int]) -> None:
-        """Wake the threads that wait for one of these runs."""
+        """Wake the blocking callers that wait for any of the runs with these keys."""
         if not self.signal_by_run:
             return
         for key in runs:
@@ -176,11 +217,12 @@ class Follower(ABC):
             if reference is not None and (signal := reference()) is not None:
                 signal.set()
 
-    def _last_seen(self, runs: set[int], first_by_run: dict[int, int]) -> dict[int, int]:
-        """Return the event after which to read each run. One that is new here is read from its first change."""
-        return {key: self._seen_event_by_run.get(key, first_by_run[key] - 1) for key in runs}
+    def _last_seen(self, runs: set[int], first_event_by_run: dict[int, int]) -> dict[int, int]:
+        """Return the event number after which to read each run. An unknown run is read from its first new event on."""
+        return {key: self._seen_event_by_run.get(key, first_event_by_run[key] - 1) for key in runs}
 
     def _add_work(self, work: _Work, payload: NotifyPayload | None) -> None:
+        """Report ready runs and timers to the worker, with a predicted state if the payload announces one new run."""
         if work.ready:
             predicted = None if payload is None else self._new_runs.predict(payload)
             self.pending_work.add_ready(work.ready, predicted)
@@ -188,44 +230,67 @@ class Follower(ABC):
         if work.may_affect_workers:
             self.worker_status_check.request()
 
-    def _count_new(self, first_by_run: dict[int, int]) -> int:
-        """Count the new runs of a scan, each once: scans overlap, and a worker has counted its own at their commit."""
-        counted, self._counted = self._counted, {run for run, first in first_by_run.items() if first == 1}
-        return sum(run not in self._seen_event_by_run for run in self._counted - counted)
+    def _count_new(self, first_event_by_run: dict[int, int]) -> int:
+        """Return how many runs of a scan are new, and have not been counted yet.
 
-    def _watched_among(self, runs: set[int], *, is_served: bool) -> set[int]:
-        return self.change_filter.watched_among(runs, is_served) | self.owned.among(runs)
+        Consecutive scans may overlap, and a worker has already counted the runs that its own process started.
+        """
+        counted_before, self._counted = (
+            self._counted,
+            {run for run, first_event in first_event_by_run.items() if first_event == 1},
+        )
+        return sum(run not in self._seen_event_by_run for run in self._counted - counted_before)
+
+    def _watched_among(self, runs: set[int], *, may_have_callbacks: bool) -> set[int]:
+        """Return those of `runs` that the worker owns, or whose changes the engine needs."""
+        return self.change_filter.watched_among(runs, may_have_callbacks) | self.owned.among(runs)
 
     def _skip_journal(self, connection: Connection) -> None:
-        """Let the next scan begin at the present end of the journal."""
+        """Make the next scan begin at the current end of the journal. The store also calls this when it opens."""
         self.watermark.advance(connection)
         horizon = self.watermark.horizon
         self._scanned = horizon.above(horizon.last)
 
     def _read_since(
-        self, connection: Connection, known: dict[int, int]
+        self, connection: Connection, last_seen_by_run: dict[int, int]
     ) -> tuple[dict[int, RunState], dict[int, list[Event]]]:
-        """Return the current states of some runs, and their events after the `known` ones."""
-        if not known:
+        """Return the current states of some runs and their events after the last seen ones, both by run key.
+
+        Everything is read in one round trip, and is durable when this returns. A deleted run is missing from both
+        results.
+        """
+        if not last_seen_by_run:
             return {}, {}
-        keys = numbers(list(known))
+        keys = numbers(list(last_seen_by_run))
         needs: list[Need] = [("states", (keys,)), ("requests_of_runs", (keys,))]
-        needs.append(("events_beyond", (keys, numbers([*known.values()]))))
-        if own := [key for key in known if key in self.owned]:  # their code would read each answer next
-            needs.append(("requests_closed_beyond", (numbers(own), numbers([known[key] for key in own]))))
-        runs, requests, events, *closed = connection.rows_of_all(needs)
+        needs.append(("events_beyond", (keys, numbers([*last_seen_by_run.values()]))))
+        # The code of an owned run would next read the answers to its closed requests, so they are added to its state.
+        if owned_keys := [key for key in last_seen_by_run if key in self.owned]:
+            needs.append(
+                (
+                    "requests_closed_beyond",
+                    (numbers(owned_keys), numbers([last_seen_by_run[key] for key in owned_keys])),
+                )
+            )
+        runs, requests, events, *closed_requests = connection.rows_of_all(needs)
         states = with_requests(connection, runs, requests)
-        for number, *columns in chain(*closed):
+        for closing_event, *columns in chain(*closed_requests):
             request = RequestState._make(columns)
-            if (state := states.get(request.run)) is not None and number <= state.event:
-                by_key = {one.key: one for one in (request, *state.requests)}
-                states[state.key] = state.but(requests=tuple(by_key[key] for key in sorted(by_key)))
+            # Each query has its own snapshot, so a request may have been closed after the state was read.
+            if (state := states.get(request.run)) is not None and closing_event <= state.event:
+                request_by_key = {loaded_request.key: loaded_request for loaded_request in (request, *state.requests)}
+                states[state.key] = state.but(requests=tuple(request_by_key[key] for key in sorted(request_by_key)))
         if events:
             self._replication.confirm(connection)
         return states, _by_run(events)
 
     def _missed(self, connection: Connection) -> tuple[Horizon, dict[int, int]]:
-        """Scan the journal. Return how far, and the runs with unseen changes, each with its first new event."""
+        """Scan the journal for changes that this process has not seen.
+
+        Returns where the scan ended, and for the key of each changed run the number of its first new event.
+        """
+        # A client does not read all that happened while it rested. It catches up only on its newly watched runs, below,
+        # and its blocking callers read their runs themselves.
         if self._has_rested and self.owned.worker_key is None:
             self._skip_journal(connection)
             for signal in filter(None, (reference() for reference in self.signal_by_run.copy().values())):
@@ -234,38 +299,49 @@ class Follower(ABC):
             self.watermark.advance(connection)
         horizon = self.watermark.horizon.above(self._scanned.settled)
         rows = connection.rows("runs_changed_after", (self._scanned.unchanged_until(horizon),))
-        new = self._newly_watched.copy()  # their notifications may have come too early
-        if watched := self._watched_among(new, is_served=False):
+        newly_watched = self._newly_watched.copy()  # Their notifications may have come before they were watched.
+        if watched := self._watched_among(newly_watched, may_have_callbacks=False):
             latest = connection.rows("latest_events", (numbers(list(watched)),))
-            rows = [(run, last, last) for run, last in latest] + rows
-        self._newly_watched -= new
+            # The scan's rows come last, so that they win if a run is in both lists.
+            rows = [(run, last_event, last_event) for run, last_event in latest] + rows
+        self._newly_watched -= newly_watched
         self._has_rested = False
-        return horizon, {run: first for run, first, last in rows if self._seen_event_by_run.get(run, 0) < last}
+        return horizon, {
+            run: first_event
+            for run, first_event, last_event in rows
+            if self._seen_event_by_run.get(run, 0) < last_event
+        }
 
     def _queue_change(self, state: RunState, events: list[Event]) -> None:
-        """Queue another process's change of a run, unless it was seen already."""
-        known = self._seen_event_by_run.get(state.key, 0)
-        fresh = [event for event in events if known < event.number <= state.event]
-        if not fresh:
+        """Queue the unseen events of a run with its state, if there are any. The caller holds `lock`."""
+        last_seen = self._seen_event_by_run.get(state.key, 0)
+        # The events were read after the state, so they may include newer ones. Those are left for the next read.
+        new_events = [event for event in events if last_seen < event.number <= state.event]
+        if not new_events:
             return
-        self.change_queue.add(state.key, Change(state, fresh))
+        self.change_queue.add(state.key, Change(state, new_events))
         self._remember(state)
         self.owned.refresh(state.key, state)
 
     def wake_readers(self) -> None:
-        """Signal that something new can be read."""
+        """Wake the event loop, because there may be something new to read. Any thread may call this."""
         self.counters.count_external_commit()
         self.change_queue.notify()
 
     def last_event(self, key: int, timeout_s: float, connection: Connection) -> Event | None:
-        """Return the newest event of a run, once it is durable."""
+        """Return the newest event of a run, once it is durable; None if the run does not exist.
+
+        Blocking callers use this on their own threads. If the server is silent for `timeout_s`, the connection is
+        closed and an error is raised.
+        """
         with connection.timeout(timeout_s):
             rows = connection.rows("newest_of_run", (key,))
             self._replication.confirm(connection)
         return event_of_row(rows[0]) if rows else None
 
     def _remember(self, state: RunState) -> None:
-        """Note that this process has seen a run up to its current event."""
+        """Record that this process has seen a run up to its current event. Commits call this too."""
+        # Removing the entry first moves it to the end of the dict, so that the oldest entries are evicted first.
         self._seen_event_by_run.pop(state.key, None)
         self._seen_event_by_run[state.key] = state.event
         self._newest_seen = state.key, state.event
@@ -274,26 +350,43 @@ class Follower(ABC):
                 self._seen_event_by_run.pop(key, None)
 
     def _read_gaps(self, connection: Connection, transaction: PostgresTransaction) -> dict[int, Change]:
-        """Return the changes that other processes made to a transaction's runs before it, if they are unseen here."""
-        # A change without events, such as a repeated vote, may also have seen newer ones.
-        firsts = {run.state.key: run.state.event - len(run.events) + 1 for run in transaction.altered}
-        gaps = {
+        """Return, by run key, the unseen changes that other processes made to a transaction's runs before it.
+
+        For example, this process has seen event 3 of a run, and commits event 6 before the notification of 4 and 5
+        arrives. The commit marks the run as seen up to 6, so 4 and 5 must be delivered with it. Runs on the committing
+        thread.
+        """
+        # A change without events, such as a repeated vote, also counts, because it may have read a newer state.
+        first_event_by_run = {run.state.key: run.state.event - len(run.events) + 1 for run in transaction.altered}
+        last_seen_by_run = {
             key: self._seen_event_by_run[key]
-            for key, first in firsts.items()
-            if self._seen_event_by_run.get(key, first) < first - 1
+            for key, first_event in first_event_by_run.items()
+            if self._seen_event_by_run.get(key, first_event) < first_event - 1
         }
-        missed = self._watched_among(set(gaps), is_served=True) if gaps else set[int]()
-        rows = connection.rows("events_beyond", (list(missed), [gaps[key] for key in missed])) if missed else []
+        watched_with_gaps = (
+            self._watched_among(set(last_seen_by_run), may_have_callbacks=True) if last_seen_by_run else set[int]()
+        )
+        rows = (
+            connection.rows(
+                "events_beyond", (list(watched_with_gaps), [last_seen_by_run[key] for key in watched_with_gaps])
+            )
+            if watched_with_gaps
+            else []
+        )
         if unseen := self._unseen_with_callbacks(transaction):
             rows = [*rows, *connection.rows("events_since_scan", (numbers(unseen), self._scanned.settled))]
         return {
-            key: Change(before, [event for event in events if event.number < firsts[key]])
+            key: Change(before, [event for event in events if event.number < first_event_by_run[key]])
             for key, events in _by_run(rows).items()
             if (before := transaction.before(key)) is not None
         }
 
     def _unseen_with_callbacks(self, transaction: PostgresTransaction) -> list[int]:
-        """Return the runs that this worker changes before their notification arrives, if callbacks need its events."""
+        """Return the keys of existing runs that the transaction changes, that are unseen here, and may have callbacks.
+
+        A worker can claim a run before the notification of its earlier events arrives, and callbacks need those events.
+        """
+        # These are the names of the workflows and queues that may have callbacks here. None means all.
         lanes = () if self.owned.worker_key is None else self.change_filter.workflows(with_callbacks=True)
         if lanes == () or transaction.predicted is not None:
             return []
@@ -302,26 +395,40 @@ class Follower(ABC):
         return [state.key for state in unseen if lanes is None or (state.queue or state.workflow) in lanes]
 
     def _is_behind(self, connection: Connection) -> bool:
-        """Return whether a server lacks the last event that this process has seen, and so is no longer the primary."""
+        """Return whether a server lacks the newest event that this process has seen. Any thread may call this.
+
+        That suggests a former primary, or a failover that lost commits. It is also True if the run was deleted
+        unnoticed.
+        """
         run, event = self._newest_seen
         return event > 0 and dict(connection.rows("latest_events", ([run],))).get(run, 0) < event
 
     def _on_new_server(self, connection: Connection) -> None:
-        """Forget the events that a failover has lost: their runs will use the same numbers again."""
-        connection.rows("skip_event_ids", (self.watermark.horizon.last,))  # cursors that we gave out stay valid
-        seen = self._seen_event_by_run.copy()
-        lost = {run: last for run, last in connection.rows("latest_events", (numbers(list(seen)),)) if last < seen[run]}
-        self._seen_event_by_run.update(lost)
+        """Forget the events that a failover or restart has lost, because their runs will use the same numbers again.
+
+        `Failover` calls this with the first connection to the new server, on whichever thread opened it.
+        """
+        # Move the id sequence past the ids that this process has seen, so that the cursors it gave out stay valid.
+        connection.rows("skip_event_ids", (self.watermark.horizon.last,))
+        seen_event_by_run = self._seen_event_by_run.copy()
+        last_event_by_lossy_run = {
+            run: last
+            for run, last in connection.rows("latest_events", (numbers(list(seen_event_by_run)),))
+            if last < seen_event_by_run[run]
+        }
+        self._seen_event_by_run.update(last_event_by_lossy_run)
         self._newest_seen = 0, 0
         self.owned.clear()
         self.worker_status_check.request()
-        run, number, at = self._newest_written  # another process may have used its number already
-        has_lost_events = bool(lost or connection.rows("is_other_event", (run, number, at)))
+        # If our last event was lost, another process may have reused its number already. Only the instant shows that.
+        run, number, written_at = self._newest_written
+        has_lost_events = bool(last_event_by_lossy_run or connection.rows("is_other_event", (run, number, written_at)))
         self.counters.count_failover(has_lost_events=has_lost_events)
         self.wake_readers()
 
 
 def _by_run(rows: list[tuple[Any, ...]]) -> dict[int, list[Event]]:
+    """Group rows, each of a run's key and the columns of an event, into lists of events by key."""
     events: dict[int, list[Event]] = {}
     for run, *columns in rows:
         events.setdefault(run, []).append(event_of_row(columns))

@@ -1,4 +1,10 @@
-"""`Heartbeat`: the heartbeats of the workers, timed by each process that observes them."""
+"""Detects dead workers through heartbeat counters, without comparing the clocks of different machines.
+
+Each worker has a counter in its row of ``workers``, which the listener's thread of its process increments regularly.
+The same query reads the counters of all other workers, and each process times on its own monotonic clock how long they
+stay unchanged. The engine reaps a worker that counts as dead, which means that it releases the worker's runs for others
+to claim. The query also corrects the `ServerClock`, and reports whether there is a synchronous standby.
+"""
 
 from __future__ import annotations
 
@@ -14,47 +20,61 @@ from osprotocol._postgres.connections.replication import Replication
 from osprotocol._runtime.versions import silent_since
 
 BEAT_S: Final = 1.5
+"""The interval between two heartbeats."""
 SILENT_S: Final = 10.0
-"""A worker whose heartbeat count does not change for this long is dead."""
+"""A worker whose counter does not change for this long counts as dead."""
 _LATE_S: Final = SILENT_S / 2
-"""A process without a heartbeat for this long checks before each effect that it still owns the run."""
+"""A process that has sent no heartbeat for this long checks before each effect that it still owns the run."""
 GONE: Final = 0
-"""The heartbeat count of a worker that has announced its own exit."""
+"""The value that a worker writes to its counter when it leaves. It counts as dead at once."""
 EXITING: Final = -1
-"""That of a worker whose steps execute until its process has ended, which follows the announcement."""
+"""The value that a worker writes to its counter if its steps keep executing until its process exits."""
 _EXIT_S: Final = 1.0
+"""How long an `EXITING` worker still counts as alive, so that its process has time to exit."""
 _SILENT_S_BY_COUNT: Final = {GONE: 0.0, EXITING: _EXIT_S}
 
 
 class _WorkerRow(NamedTuple):
-    """A worker as a heartbeat has read it."""
+    """A worker's row, as the heartbeat query returns it.
+
+    Attributes:
+        key: the worker's key.
+        beats: its heartbeat counter, or `GONE` or `EXITING`.
+        seen_at: when its event loop last reported in. Unlike the counter, this stops while the loop is blocked.
+        digest: a hash of what the worker declares about itself, such as its workflows, and of the pauses.
+    """
 
     key: int
-    beats: int  # its heartbeat count, or `GONE` or `EXITING`
+    beats: int
     seen_at: int
-    digest: int  # changes with what the worker says of itself
+    digest: int
 
 
 class _Observation(NamedTuple):
-    """A worker's heartbeat count, and since when this process has seen it unchanged."""
+    """A worker's heartbeat counter, and since when this process has seen it unchanged."""
 
     beats: int
     since_s: float  # on this process's monotonic clock
 
 
 class _Description(NamedTuple):
-    """The facts about a worker of which a change raises `Heartbeat.revision`."""
+    """The facts about a worker whose change increments `Heartbeat.revision`."""
 
     key: int
     digest: int
-    is_responsive: bool  # `silent_since` does not count it as silent
+    is_responsive: bool  # whether its event loop has reported in recently, according to `silent_since`
 
 
 class Heartbeat:
-    """Tracks which workers are alive. Each observer times with its own clock how long a count stays unchanged.
+    """Sends the heartbeats of this process's workers, and tracks which workers are alive. Implements `Liveness`.
 
-    No clocks are compared, and time without observations does not count: after a failover, or when a machine wakes
-    up, every worker has time to send a heartbeat.
+    Time without observations does not count. So after a failover, or when this machine wakes from sleep, every worker
+    has time to send a heartbeat before it counts as dead. Workers are identified by their keys.
+
+    Attributes:
+        revision: incremented by each heartbeat that finds changed or dead workers, or runs whose owner is gone.
+        beaten_at: when the last successful heartbeat began, on the monotonic clock.
+        on_leaving: called when a worker of this process leaves. The listener sets it, to send a heartbeat at once.
     """
 
     ends_with_process = False
@@ -63,8 +83,10 @@ class Heartbeat:
         self._replication = replication
         self._lock = threading.Lock()
         self._own: set[int] = set()
+        # For each worker of this process that has left, the value that the next heartbeat writes to its counter.
         self._leaving: dict[int, int] = {}
         self._seen: dict[int, _Observation] = {}
+        # The workers whose counters grew between the last two observations.
         self._beating: set[int] = set()
         self._described: list[_Description] = []
         self.revision = 0
@@ -73,12 +95,16 @@ class Heartbeat:
         self.on_leaving: Callable[[], None] = lambda: None
 
     def register(self, worker: int) -> None:
+        """Send heartbeats for a worker of this process from now on."""
         with self._lock:
             self._own.add(worker)
             self.beaten_at = monotonic_s()
 
     def unregister(self, worker: int, *, at_exit: bool = False) -> None:
-        """Mark a worker as gone. Other processes learn of it from the next heartbeat, which is sent at once."""
+        """Mark a worker of this process as gone, and trigger a heartbeat that informs the other processes.
+
+        With `at_exit`, the others first give this process a moment to exit, because its steps may still be executing.
+        """
         with self._lock:
             if worker not in self._own:
                 return
@@ -91,11 +117,12 @@ class Heartbeat:
         with self._lock:
             if worker in self._own:
                 return True
-            count, since = self._seen.get(worker, (1, self._observed_at))
-            return self._observed_at - since < _SILENT_S_BY_COUNT.get(count, SILENT_S)
+            # A worker that has not been observed yet may have just joined, so it counts as alive.
+            count, unchanged_since_s = self._seen.get(worker, (1, self._observed_at))
+            return self._observed_at - unchanged_since_s < _SILENT_S_BY_COUNT.get(count, SILENT_S)
 
     def is_surely_alive(self, worker: int) -> bool:
-        """Return whether the worker sent a heartbeat between the last two observations."""
+        """Return whether the worker belongs to this process, or sent a heartbeat between the last two observations."""
         with self._lock:
             return worker in self._own or worker in self._beating
 
@@ -106,46 +133,52 @@ class Heartbeat:
 
     @property
     def is_leaving(self) -> bool:
-        """Whether the exit of a worker has yet to be announced."""
+        """Whether a worker of this process has left, and no heartbeat has announced that yet."""
         return bool(self._leaving)
 
     def beat(self, connection: Connection, clock: Clock) -> bool:
-        """Send a heartbeat and read the others. Return False if another process has reaped a worker of this one."""
+        """Increment the counters of this process's workers, and read those of all workers.
+
+        Returns False if another process has reaped a worker of this one.
+        """
         started_at = monotonic_s()
         with self._lock:
-            own, leaving = list(self._own), dict(self._leaving)
+            own_workers, leaving = list(self._own), dict(self._leaving)
         for worker, count in leaving.items():
             connection.change("stop_beating", (count, [worker]))
         sent_at = clock.own() if isinstance(clock, ServerClock) else 0
-        rows = connection.rows("beat", (numbers(own),))
-        server_time, updated, has_orphans, has_standby, *_ = rows[0]  # the same in every row
+        rows = connection.rows("beat", (numbers(own_workers),))
+        server_time, updated_count, has_orphans, has_standby, *_ = rows[0]  # These are the same in every row.
         self._replication.note(connection, has_standby)
         if isinstance(clock, ServerClock):
             clock.correct(sent_at, server_time, clock.own())
-        workers = [_WorkerRow(key, count, at, digest) for *_, key, count, at, digest in rows if key is not None]
+        workers = [
+            _WorkerRow(key, count, seen_at, digest) for *_, key, count, seen_at, digest in rows if key is not None
+        ]
         with self._lock:
             self._observe(workers)
             self._leaving = {worker: count for worker, count in self._leaving.items() if worker not in leaving}
-            if updated == len(own):
-                self.beaten_at = started_at  # not the present: the process may have been frozen since
-        described = [
+            if updated_count == len(own_workers):
+                # Not the current time, because the process may have been frozen since the query.
+                self.beaten_at = started_at
+        descriptions = [
             _Description(row.key, row.digest, is_responsive=silent_since(row.seen_at, None, clock.now()) is None)
             for row in workers
         ]
-        if has_orphans or described != self._described or not all(self.is_alive(row.key) for row in workers):
-            self._described = described
+        if has_orphans or descriptions != self._described or not all(self.is_alive(row.key) for row in workers):
+            self._described = descriptions
             self.revision += 1
-        return bool(updated == len(own))
+        return bool(updated_count == len(own_workers))
 
     def _observe(self, workers: list[_WorkerRow]) -> None:
-        """Note whose heartbeat counts have changed since the last observation. The caller holds the lock."""
+        """Record whose counters have changed since the last observation. The caller holds the lock."""
         now = monotonic_s()
         has_gap = now - self._observed_at > 2 * BEAT_S + 1.0  # time without observations does not count
-        before = {} if has_gap else self._seen
+        previous_observations = {} if has_gap else self._seen
         self._observed_at = now
         self._seen, self._beating = {}, set()
         for row in workers:
-            earlier = before.get(row.key)
+            earlier = previous_observations.get(row.key)
             if earlier is not None and earlier.beats == row.beats:
                 self._seen[row.key] = earlier
             else:

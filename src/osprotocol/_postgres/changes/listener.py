@@ -1,9 +1,9 @@
-"""`NotificationListener`: exchanges notifications with other processes, on its own thread and connection.
+"""The background thread that exchanges ``LISTEN``/``NOTIFY`` notifications with other processes.
 
-A notification is never part of a commit: that would make the server sync commits one at a time. It is only a wakeup.
-The changes themselves are read from the journal, after the last known event numbers. Where notifications cannot be
-received, as behind a pooler, the listener polls instead. While nothing in the process works or waits, it rests without
-a connection.
+A notification is only a wakeup; the store reads the changes themselves from the journal. It is never sent inside a
+commit, because the server would then sync commits one at a time. Where notifications cannot be received, as behind a
+pooler, the thread polls instead. It also sends the heartbeats and advances the `Watermark`, all on a connection of its
+own. While nothing in the process works or waits, the listener rests: it closes its connection and sleeps.
 """
 
 from __future__ import annotations
@@ -26,43 +26,48 @@ from osprotocol._postgres.reads.watermark import Watermark
 from osprotocol._tracing.error_log import ErrorLog
 
 _SEND_EVERY_S: Final = 0.002
+"""The shortest interval between two urgent notifications from this thread."""
 _GATHER_S: Final = 0.02
-"""How often non-urgent changes are sent. A quick run ends sooner, so its watchers read it only once."""
+"""How long non-urgent changes are collected before they are sent. A quick run ends sooner, so it is read once."""
 _POLL_EVERY_S: Final = 0.5
-"""The polling interval without notifications."""
+"""The interval between scans of the journal if notifications cannot be received."""
 _CHECK_EVERY_S: Final = 5.0
-"""The polling interval with notifications: a process may be killed between its commit and its notification."""
+"""The interval between scans while listening. A process may be killed between its commit and its notification."""
 _FOLLOW_EVERY_S: Final = 0.005
-"""How often the watermark is advanced while an older transaction holds it back; less often the longer that lasts."""
+"""The first interval between tries to advance a watermark that an open transaction holds back. It then doubles."""
 _LAG_S: Final = 0.03
 """How long a process that `may_lag` lets notifications pile up. With its search and claim, a run waits under 50 ms."""
 _AGAIN_S: Final = 0.5
+"""The pause before reconnecting after an error."""
 _LINGER_S: Final = 2.0
-"""How long it keeps listening after it was last needed."""
+"""How long the listener stays awake after it was last needed."""
 _REST_S: Final = 3.0
+"""The interval between calls of `on_rest`."""
 
 
 class NotificationListener:
-    """Sends and receives notifications, sends heartbeats, and polls, until it is closed.
+    """Sends and receives notifications, sends heartbeats, and polls, on a thread that runs until `close`.
+
+    The callbacks are called on that thread.
 
     Args:
-        address: of the database, for errors.
-        watermark: advanced by this thread while events wait for an older transaction to end.
-        heartbeat: signals when a worker of this process leaves.
-        connect: returns a connection that may listen.
-        channel: the name under which the processes of one schema notify each other.
-        may_listen: False if notifications are turned off.
-        on_changes: reads what other processes committed: what a payload names, or everything if it gets None. Its
-            last argument says that no notification reaches this process.
+        address: the database, for error messages.
+        watermark: advanced by this thread while visible events wait for an older transaction to end.
+        heartbeat: signals when a worker of this process leaves, so that a heartbeat is sent at once.
+        connect: opens the listener's connection.
+        channel: the channel on which the processes of one schema notify each other.
+        may_listen: False if notifications are turned off in the URL.
+        on_changes: reads what other processes have committed: the runs that a payload names, or all unseen changes if
+            it gets None. Its last argument is True for the polls of a process that receives no notifications.
         on_beat: sends a heartbeat.
         on_readable: called when the watermark has advanced.
-        on_rest: called regularly while it rests.
+        on_rest: called regularly while the listener rests.
         is_needed: returns whether anything in the process works or waits.
-        may_lag: returns whether the next notifications can wait a moment, to be handled together.
-        own_backends: returns the other server processes whose notifications are this process's own.
+        may_lag: returns whether the next notifications can wait a moment, so that they are handled together.
+        own_backends: returns the backend pids of this process's write connections, whose notifications are ignored.
 
     Attributes:
-        is_resting: it notices no commits until `stay_awake` is called.
+        is_resting: whether the listener rests. It then notices no commits until `stay_awake` is called.
     """
 
     def __init__(
@@ -97,6 +102,7 @@ class NotificationListener:
         self._connect = connect
         self._channel = channel
         self._may_listen = may_listen
+        # The lock guards `_unsent`, `_queued_at` and `_gather_until`.
         self._lock = threading.Lock()
         self._unsent: NotifyPayload | None = None
         self._repeated: deque[NotifyPayload] = deque()
@@ -105,8 +111,12 @@ class NotificationListener:
         self._closing = False
         self._errors = ErrorLog()
         self._wakeup = Wakeup()
+        # When the last notification was sent, the last scan and heartbeat began, and the last payload was queued. All
+        # times in this class are on the monotonic clock.
         self._sent_at = self._polled_at = self._beat_at = self._queued_at = 0.0
+        # When this thread last tried to advance the watermark, and how long it waits until the next try.
         self._followed_at, self._follow_s = 0.0, _FOLLOW_EVERY_S
+        # When the collected non-urgent changes are due to be sent; None while none are being collected.
         self._gather_until: float | None = None
         heartbeat.on_leaving = self._wakeup.set
         self._thread = threading.Thread(target=self._work, name="osprotocol-neighbours", daemon=True)
@@ -115,19 +125,20 @@ class NotificationListener:
     # -------------------------------------------------------------- any thread
 
     def stay_awake(self, at_least_s: float) -> None:
-        """Listen for a while, and from then on as long as it is needed."""
+        """Stay awake for `at_least_s` or `_LINGER_S`, whichever is longer, and after that as long as `is_needed`."""
         self._awake_until = max(self._awake_until, monotonic_s() + max(at_least_s, _LINGER_S))
         if self.is_resting:
             self._wakeup.set()
 
     def send(self, payload: NotifyPayload) -> None:
-        """Queue a payload that the writer has not sent itself."""
+        """Queue a payload for the listener's thread to send, merging it with any that is queued already."""
         with self._lock:
             if self._unsent is None:
                 self._unsent = payload
             else:
                 self._unsent.add(payload)
             now = self._queued_at = monotonic_s()
+            # While changes are being collected, the thread already knows when to wake up for them.
             must_wake = payload.is_urgent or self._gather_until is None
             if self._gather_until is None:
                 self._gather_until = now + _GATHER_S
@@ -135,19 +146,19 @@ class NotificationListener:
             self._wakeup.set()
 
     def repeat(self, payload: NotifyPayload) -> None:
-        """Handle a payload as if it had just arrived."""
+        """Have the listener's thread handle a payload as if it had just arrived from another process."""
         self._repeated.append(payload)
         self._wakeup.set()
 
     def take_unsent(self) -> NotifyPayload | None:
-        """Remove and return the queued payload, for a caller that sends a notification now."""
+        """Remove and return the queued payload, if any, for a commit that is about to send a notification anyway."""
         with self._lock:
             payload, self._unsent = self._unsent, None
         return payload
 
     @property
     def lag_s(self) -> float:
-        """The polling interval if notifications cannot be received; else zero."""
+        """How late commits may be noticed: the polling interval if notifications cannot be received, or else zero."""
         return 0.0 if self._is_listening else _POLL_EVERY_S
 
     def close(self) -> None:
@@ -160,7 +171,9 @@ class NotificationListener:
     # -------------------------------------------------------------- its own thread
 
     def _work(self) -> None:
+        """Run the thread's loop, reconnecting after any error, until `close` is called."""
         while True:
+            # The flag is read first, so that a whole iteration follows `close` and sends what is still queued.
             is_last = self._closing
             try:
                 self._run_once()
@@ -180,12 +193,14 @@ class NotificationListener:
     def _may_rest(self) -> bool:
         if monotonic_s() < self._awake_until or self._unsent is not None or self._heartbeat.is_leaving:
             return False
-        was_resting, self.is_resting = self.is_resting, True  # first, so that a need that arises now wakes it
+        # The flag is set before `is_needed` is called, so that a need that arises right now wakes the thread.
+        was_resting, self.is_resting = self.is_resting, True
         if not was_resting and self._is_needed():
             self._awake_until = monotonic_s() + _LINGER_S
         return monotonic_s() >= self._awake_until
 
     def _run_once(self) -> None:
+        """Do whatever is due, and then wait for notifications until the next thing is due. Or rest for a while."""
         connection = self._connection
         self.is_resting = self._may_rest()
         if self.is_resting:
@@ -211,12 +226,13 @@ class NotificationListener:
         if not watermark.is_behind:
             self._follow_s = _FOLLOW_EVERY_S
         elif now - self._followed_at >= self._follow_s:
-            before, self._followed_at = watermark.event, now
-            has_moved = watermark.advance(connection) != before
+            previous_event, self._followed_at = watermark.event, now
+            has_moved = watermark.advance(connection) != previous_event
             self._follow_s = _FOLLOW_EVERY_S if has_moved else min(2 * self._follow_s, _POLL_EVERY_S)
             if has_moved:
                 self._on_readable()
-        self._receive(connection)  # last, because any statement takes notifications off the socket
+        # This comes last, because any statement takes notifications off the socket, and the wait would then miss them.
+        self._receive(connection)
 
     def _receive(self, connection: Connection) -> None:
         """Wait for notifications until something else is due, and handle them."""
@@ -227,28 +243,33 @@ class NotificationListener:
         if payload is None:
             return
         if payload.has_workers:
+            # The heartbeat query reads the other workers, so run it at once.
             self._beat_at = 0.0
         self._on_changes(connection, payload, False)
         if self._may_lag():
             self._wait((self._wakeup.fileno(),), min(_LAG_S, self._pause_s()))
 
     def _open(self) -> Connection:
+        """Connect, start listening if that is possible, and scan for the changes that were missed in the meantime."""
         connection = self._connection = self._connect()
         connection.keep_plans()
         self._is_listening = self._may_listen and not connection.is_pooled
         if self._is_listening:
             connection.execute(f'LISTEN "{self._channel}"')
         self._polled_at = monotonic_s()
-        self._on_changes(connection, None, False)  # catch up on notifications that were missed
+        self._on_changes(connection, None, False)  # The scan follows LISTEN, so that no commit falls between them.
         return connection
 
     def _listen(self, connection: Connection) -> NotifyPayload | None:
-        """Return the merged notifications of other processes since the last call."""
+        """Return the notifications of other processes since the last call, merged; None if there are none.
+
+        This does not block. The result includes the payloads that were passed to `repeat`.
+        """
         notifications = list(connection.notifications())
         if not notifications and not self._repeated:
             return None
-        own = {connection.backend, *self._own_backends()}
-        received = [text for backend, text in notifications if backend not in own]
+        own_backends = {connection.backend, *self._own_backends()}
+        received = [text for backend, text in notifications if backend not in own_backends]
         if not received and not self._repeated:
             return None
         payload = NotifyPayload()
@@ -260,20 +281,22 @@ class NotificationListener:
         return payload
 
     def _send_due(self, connection: Connection, now: float) -> None:
+        """Send the queued payload if it is urgent, has been collected for long enough, or the listener is closing."""
         with self._lock:
-            is_time = self._gather_until is not None and now >= self._gather_until
-            if is_time:  # while commits keep coming, none has to wake this thread
+            is_gathered = self._gather_until is not None and now >= self._gather_until
+            # While commits keep coming, the next period begins at once, so that no commit has to wake this thread.
+            if is_gathered:
                 self._gather_until = now + _GATHER_S if now - self._queued_at < _GATHER_S else None
             payload = self._unsent
             is_urgent = payload is not None and payload.is_urgent and now - self._sent_at >= _SEND_EVERY_S
-            if payload is None or not (is_time or is_urgent or self._closing):
+            if payload is None or not (is_gathered or is_urgent or self._closing):
                 return
             self._unsent = None
         self._sent_at = now
         try:
             connection.rows("ring", (self._channel, list(payload.texts())))
         except psycopg.Error:
-            self.send(payload)  # retried on the next connection
+            self.send(payload)  # It is sent again on the next connection.
             raise
 
     @property
@@ -281,7 +304,7 @@ class NotificationListener:
         return _CHECK_EVERY_S if self._is_listening else _POLL_EVERY_S
 
     def _pause_s(self) -> float:
-        """Return how long the thread may sleep unless it is woken."""
+        """Return how long the thread may sleep until the next heartbeat, scan, notification or watermark check."""
         now = monotonic_s()
         pauses = [self._beat_at + BEAT_S - now, self._polled_at + self._poll_every_s - now]
         with self._lock:
@@ -294,13 +317,13 @@ class NotificationListener:
         return max(0.0, min(pauses))
 
     def _wait(self, descriptors: Iterable[int], seconds: float) -> bool:
-        """Return whether the wait has ended early."""
+        """Wait until a descriptor is readable, for `seconds` at most. Return False if the time has run out."""
         if self._closing:
             return True
-        waiting = select.poll()
+        poller = select.poll()
         for descriptor in descriptors:
-            waiting.register(descriptor, select.POLLIN)
-        ready = dict(waiting.poll(1_000 * seconds))
+            poller.register(descriptor, select.POLLIN)
+        ready = dict(poller.poll(1_000 * seconds))
         if self._wakeup.fileno() in ready:
             self._wakeup.drain()
         return bool(ready)

@@ -1,4 +1,8 @@
-"""Wakes a thread or an event loop that waits."""
+"""Two ways for one thread to wake another, where a `threading.Event` will not do.
+
+`Wakeup` has a file descriptor, so a thread or an event loop can wait for it together with sockets. `CallerWakeup` is
+for application threads that wait in the blocking client, where a signal handler may raise an exception at any point.
+"""
 
 from __future__ import annotations
 
@@ -9,18 +13,21 @@ from queue import Empty, SimpleQueue
 
 
 class CallerWakeup:
-    """Wakes a blocking caller. Its signal handler may raise, which can leave a `threading.Event` locked for good."""
+    """An auto-resetting event that stays usable if a signal handler raises an exception during a wait.
+
+    Such an exception can leave the lock of a `threading.Event` held forever, so this class uses a `SimpleQueue`.
+    """
 
     def __init__(self) -> None:
         self._tokens = SimpleQueue[bool]()
 
     def set(self) -> None:
-        """End the current wait, or the next. From any thread."""
+        """End the current wait, or the next if there is none. Any thread may call this."""
         if self._tokens.empty():
             self._tokens.put(True)
 
     def wait(self, seconds: float) -> bool:
-        """Return whether it is set in time, and clear it."""
+        """Wait at most `seconds` for `set`, and reset the event. Return False on a timeout."""
         try:
             return self._tokens.get(timeout=max(seconds, 0))
         except Empty:
@@ -28,7 +35,7 @@ class CallerWakeup:
 
 
 class Wakeup:
-    """A self-pipe. Any thread may set it; after it is closed, that has no effect."""
+    """An event that can be polled: a pipe that `set` makes readable. Any thread may set it, even after `close`."""
 
     def __init__(self) -> None:
         self._readable, self._writable = os.pipe()  # macOS has no pipe2
@@ -39,11 +46,13 @@ class Wakeup:
 
     def set(self) -> None:
         """Make the descriptor readable."""
+        # A full pipe is readable already, so a write that would block can be dropped.
         with self._lock, contextlib.suppress(BlockingIOError):
-            if not self._is_closed:  # after closing, its number may belong to another file
+            if not self._is_closed:  # After closing, the descriptor's number may belong to another file.
                 os.write(self._writable, b"\0")
 
     def fileno(self) -> int:
+        """Return the descriptor to wait for."""
         return self._readable
 
     def drain(self) -> None:
