@@ -1,4 +1,9 @@
-"""The embedded engine: the interface of `osprotocol.engine` on a SQLite file or a PostgreSQL database."""
+"""`EmbeddedEngine`: implements `Engine` in this process, on a SQLite file or a PostgreSQL database.
+
+The protocol in `osprotocol.engine` documents the public methods. This class connects the engine's parts and delegates
+to them: `writer` commits all changes in batches, `readers` runs queries, `worker` executes runs, and `router` passes on
+what was committed. A run's *key* is its row number in the store, and its *id* is what users see.
+"""
 
 from __future__ import annotations
 
@@ -105,7 +110,19 @@ _STARTS_AT_ONCE = 250
 
 
 class EmbeddedEngine:
-    """Runs in a SQLite file or a PostgreSQL database. Create it on the event loop that will use it."""
+    """The engine of one client. Create it on the event loop that will use it, and then await `begin`.
+
+    A function for `writer.execute` runs in the next commit, and may be called more than once. There, `force_sync` syncs
+    the commit even at durability ``normal``, `is_pure` allows dry runs, and `at_once` is called right after the commit.
+    The `needs` of a read are its queries, if known beforehand; giving them lets reads share a round trip.
+
+    Attributes:
+        person: the operating system's user, who acts unless a server has set `acting`.
+        notices: logs the warnings that people must see at once, most of which `reporter` detects.
+        database: the access to the store for a server's services.
+        _key_by_id: caches the keys of recently used runs. It is cleared when runs are deleted.
+        _membership: this process's registration as a worker; None if it executes no runs.
+    """
 
     name = "embedded"
     capabilities: Mapping[str, bool] = {
@@ -182,7 +199,7 @@ class EmbeddedEngine:
         )
 
     async def begin(self, *, worker: bool, log_level: int) -> None:
-        """Register as a worker, or only follow changes if `worker` is False."""
+        """Start the engine: register as a worker if `worker` is True, and otherwise only follow changes."""
         admit = self.worker.claimer.claim_newly_ready if worker else overflow.admit_queued_runs
         self.store.before_commit = partial(self._before_commit, admit)
         if worker:
@@ -196,7 +213,7 @@ class EmbeddedEngine:
             self._membership = Membership(self.worker, self._on_membership_check)
             self.router.membership = self._membership
             self.store.follow()
-            # Also after a rejoin or with new workflows: no notification covers what came due or was parked meanwhile.
+            # Sweep after each join and new workflow: nothing announces runs that came due or were parked meanwhile.
             self.worker.on_joined = self.timers.sweep
             self.router.on_failover.append(lambda: self.worker.step_limits.restate_slots(self.worker.key))
             await self._membership.join()
@@ -207,6 +224,7 @@ class EmbeddedEngine:
         self.router.feed.ensure()
 
     def _before_commit(self, admit: Callable[[Transaction], None], transaction: Transaction) -> None:
+        """Add the engine's own writes to a transaction. `admit` admits queued runs, and in a worker claims them."""
         if transaction.step_queues is not None or transaction.may_affect_step_waits:
             step_queues.fill_all(transaction)  # first, so that this commit can claim the runs that it wakes
         admit(transaction)
@@ -216,39 +234,41 @@ class EmbeddedEngine:
         for problem, error in transaction.item_errors:
             self.writer.errors.report(problem, error)
 
-    def _on_commit(self, group: CommitBatch) -> None:
+    def _on_commit(self, batch: CommitBatch) -> None:
+        """Pass a finished commit to the engine's parts, and then begin executing the runs that it has claimed."""
         if API in sys.modules:
-            self._spans.on_commit(group.changes)
-        for state in group.doubtful:
+            self._spans.on_commit(batch.changes)
+        for state in batch.doubtful:
             self.worker.release_claim(state)
-        self.worker.claimer.on_commit(group)
-        self.worker.parent_clocks.on_commit(group.changes)
-        if group.external_changes:
-            self.router.distribute(group.external_changes)
-        self.router.distribute(group.changes)
-        self.reporter.on_changes(group.changes, self.worker.errors_by_run)
+        self.worker.claimer.on_commit(batch)
+        self.worker.parent_clocks.on_commit(batch.changes)
+        if batch.external_changes:
+            self.router.distribute(batch.external_changes)
+        self.router.distribute(batch.changes)
+        self.reporter.on_changes(batch.changes, self.worker.errors_by_run)
         if process_exit.is_ours:
-            self._collections.on_commit(len(group.claimed))
-        if group.claimed:
-            self.worker.begin(group.claimed)
+            self._collections.on_commit(len(batch.claimed))
+        if batch.claimed:
+            self.worker.begin(batch.claimed)
 
     async def find(self, run_id: str) -> RunState:
         """Return the run with that id, which may be shortened."""
         self._check_open()
         find = partial(find_run, run_id=run_id)
         may_read_all_ids = id_ending(run_id) is not None
-        found = self.readers.read(find) if may_read_all_ids else self.readers.read_small(find, needs=())
-        return self._cache_key(await found)
+        lookup = self.readers.read(find) if may_read_all_ids else self.readers.read_small(find, needs=())
+        return self._cache_key(await lookup)
 
     async def _read_run(self, run_id: str, read: Callable[[Reader, int], T], query: str, *arguments: object) -> T:
-        """Find a run and `read` with its key. With a cached key, one round trip also has the `query` of that read."""
+        """Return `read(reader, key)` for a run. Its named `query` joins the lookup's round trip if the key is known."""
         self._check_open()
         needs = [("load_run_by_id", (run_id,)), (query, (self._key_by_id.get(run_id, 0), *arguments))]
         return await self.readers.read(lambda reader: read(reader, find_key(reader, run_id)), needs)
 
     def _cache_key(self, state: RunState) -> RunState:
+        """Cache the key of a run, dropping the oldest entry if the cache is full, and return `state`."""
         if state.idempotency_key is not None and not self.store.is_local:
-            return state  # its id can recur after a prune, which a resting store does not notice
+            return state  # its id can recur after a prune, which a store that follows no commits does not notice
         self._key_by_id[state.id] = state.key
         if len(self._key_by_id) > _CACHED_KEYS:
             del self._key_by_id[next(iter(self._key_by_id))]
@@ -262,7 +282,7 @@ class EmbeddedEngine:
     def _check_open(self) -> None:
         if self._closed:
             raise EngineClosedError()
-        self.store.check_usable()  # before the loop: a forked child has another one as well
+        self.store.check_usable()  # first, or a forked child would be reported as using the wrong event loop
         self.writer.check_loop()
 
     async def _yield_to_loop(self) -> None:
@@ -270,7 +290,7 @@ class EmbeddedEngine:
         await asyncio.sleep(0)
         self._check_open()
 
-    # --------------------------------------------------------------- the verbs
+    # ----------------------------------------------------- commands and queries
 
     async def start(
         self,
@@ -280,19 +300,24 @@ class EmbeddedEngine:
         listener: Listener | None = None,
     ) -> Update:
         self._check_open()
-        defined = find_workflow(workflow) if isinstance(workflow, str) else workflow
-        self._prepare_start(defined, options)
-        who = acting.get()
-        start = self.worker.starts.build(defined, data, options, None if who is None else who.person, self.person)
+        definition = find_workflow(workflow) if isinstance(workflow, str) else workflow
+        self._prepare_start(definition, options)
+        actor = acting.get()
+        start = self.worker.starts.build(
+            definition, data, options, None if actor is None else actor.person, self.person
+        )
         if options is not None and options.connection is not None:
-            state = await self._store_in_callers_transaction(defined, start, data, options)
+            state = await self._store_in_callers_transaction(definition, start, data, options)
             self.router.watch(state.key, listener)  # awaiting the run checks whether the caller has committed
             return StoredUpdate(self.store.loop_reader, self._cache_key(state), reply=state.id)
 
-        store = partial(self._store_start, defined, start, options, who)  # a closure would add a cell for each
+        store_start = partial(self._store_start, definition, start, options, actor)  # cheaper than a closure
         # Add the listener as soon as the run is stored, so that it misses no change.
         state, is_new = await self.writer.execute(
-            store, force_sync=True, is_pure=True, on_durable=lambda stored: self.router.watch(stored[0].key, listener)
+            store_start,
+            force_sync=True,
+            is_pure=True,
+            on_durable=lambda stored: self.router.watch(stored[0].key, listener),
         )
         if not is_new:
             state = await self.find(state.id)  # it may have ended in the same commit
@@ -311,10 +336,11 @@ class EmbeddedEngine:
     async def _store_in_callers_transaction(
         self, workflow: Workflow[..., Any], start: c.Start, data: bytes, options: RunOptions
     ) -> RunState:
+        """Store a new run in the open transaction of `options.connection`. It starts only if the caller commits."""
         if len(data) > limits.PAYLOAD_BYTES:
-            what = f"input of workflow {workflow.name!r} in your own transaction"
-            raise LimitExceededError(what, len(data), "PAYLOAD_BYTES", limits.PAYLOAD_BYTES)
-        start = start._replace(input=data.decode())  # all of it in the one statement
+            subject = f"input of workflow {workflow.name!r} in your own transaction"
+            raise LimitExceededError(subject, len(data), "PAYLOAD_BYTES", limits.PAYLOAD_BYTES)
+        start = start._replace(input=data.decode())  # inline, because one statement must store the whole run
         return await accept_within(self.store, self.readers, self.writer, workflow, start, options, self.clock.now())
 
     def _store_start(
@@ -322,11 +348,11 @@ class EmbeddedEngine:
         workflow: Workflow[..., Any],
         start: c.Start,
         options: RunOptions | None,
-        who: Acting | None,
+        actor: Acting | None,
         transaction: Transaction,
     ) -> tuple[RunState, bool]:
         claim_for = None if transaction.is_dry else self.worker.claimer.claim_for_new_run
-        state, is_new = accept(transaction, workflow, start, options, who, claim_for=claim_for)
+        state, is_new = accept(transaction, workflow, start, options, actor, claim_for=claim_for)
         if is_new and not transaction.is_dry:  # before the commit, because the first callback follows it
             self.callbacks.remember_options(state.id, options)
         return state, is_new
@@ -351,15 +377,18 @@ class EmbeddedEngine:
         refuse_connection(options)
         if self._membership is not None:
             self._membership.before_start(workflow.name)
-        who, key, ids = acting.get(), options and options.idempotency_key, []
-        for at in range(0, len(inputs), _STARTS_AT_ONCE):
-            given, by = inputs[at : at + _STARTS_AT_ONCE], None if who is None else who.person
-            some = [self.worker.starts.build(workflow, data, options, by, self.person) for data in given]
+        actor, key, ids = acting.get(), options and options.idempotency_key, []
+        for offset in range(0, len(inputs), _STARTS_AT_ONCE):
+            batch, by = inputs[offset : offset + _STARTS_AT_ONCE], None if actor is None else actor.person
+            starts = [self.worker.starts.build(workflow, data, options, by, self.person) for data in batch]
             if key is not None:
-                some = [one._replace(idempotency_key=f"{key}/{number}") for number, one in enumerate(some, first + at)]
-                for start in some:
+                starts = [
+                    start._replace(idempotency_key=f"{key}/{number}")
+                    for number, start in enumerate(starts, first + offset)
+                ]
+                for start in starts:
                     creations.report_start(self.writer, start)
-            store = partial(accept_many, workflow=workflow, starts=some, who=who)
+            store = partial(accept_many, workflow=workflow, starts=starts, who=actor)
             ids += await self.writer.execute(store, force_sync=True, is_pure=True)
         return ids
 
@@ -373,13 +402,13 @@ class EmbeddedEngine:
         again: bool = False,
         by: str | None = None,
     ) -> Update:
-        key, who = (await self.find(run_id)).key, acting.get()
-        by = by or (self.person if who is None else who.person)
+        key, actor = (await self.find(run_id)).key, acting.get()
+        by = by or (self.person if actor is None else actor.person)
         check_person(by)
-        new = retry_fork.NewRun(self.ids.run_id(self.clock.now()), kind, after_step, again, by, who)
+        new_run = retry_fork.NewRun(self.ids.run_id(self.clock.now()), kind, after_step, again, by, actor)
         # Add the listener before anything else can happen to the run, so that it sees even the first change.
         state = await self.writer.execute(
-            lambda transaction: retry_fork.retry_or_fork(transaction, key, new),
+            lambda transaction: retry_fork.retry_or_fork(transaction, key, new_run),
             is_pure=True,
             force_sync=True,
             on_durable=lambda stored: self.router.watch(stored.key, listener),
@@ -422,10 +451,11 @@ class EmbeddedEngine:
         return await self._schedule(partial(schedules.change, name=name, action=action), by)
 
     async def _schedule(self, act: Callable[..., Schedule], by: str | None) -> ScheduleInfo:
-        done = await self._write_schedule(act, by)
+        """Commit a change to a schedule, set the timer for its next tick, and return its description."""
+        saved = await self._write_schedule(act, by)
         if self._membership is not None:
-            self.timers.note(done.next_at)
-        return await self.readers.read_small(partial(schedule_views.info_of, schedule=done, now=self.clock.now()), ())
+            self.timers.note(saved.next_at)
+        return await self.readers.read_small(partial(schedule_views.info_of, schedule=saved, now=self.clock.now()), ())
 
     async def backfill(self, name: str, start: datetime, end: datetime, by: str | None) -> list[str]:
         return await self._write_schedule(
@@ -438,9 +468,9 @@ class EmbeddedEngine:
     async def _write_schedule(self, act: Callable[..., T], by: str | None) -> T:
         """Commit a person's action on a schedule."""
         self._check_open()
-        who, by = acting.get(), by or self.person
+        actor, by = acting.get(), by or self.person
         check_person(by)
-        return await self.writer.execute(partial(act, by=by, who=who), force_sync=True, is_pure=True)
+        return await self.writer.execute(partial(act, by=by, who=actor), force_sync=True, is_pure=True)
 
     async def _on_membership_check(self, is_oldest: bool) -> None:
         await self.reporter.check(is_oldest=is_oldest)
@@ -456,9 +486,10 @@ class EmbeddedEngine:
                 self._membership._publish_workflows()
             self._note_schedules()
             if self.worker.claimer._share.costs:
-                self.worker.claimer.on_peers_changed([])  # or it would leave them their share for a while
+                self.worker.claimer.on_peers_changed([])  # or it would leave runs to other workers for a while
 
     def _note_schedules(self) -> None:
+        """On SQLite, set the timer for the next tick of any schedule."""
         if self.store.path is not None:  # SQLite does not signal the schedules that other processes create
             self.timers.note(schedules.next_due(self.store.loop_reader.rows, self.clock.now()))
 
@@ -483,6 +514,7 @@ class EmbeddedEngine:
         return update
 
     def _read_update(self, run_id: str, reader: Reader) -> StoredUpdate:
+        """Read a run as an update that stays usable after `reader` has returned to its pool."""
         update = whole_update(reader, find_run(reader, run_id))
         if update.status.is_final:
             reader.require_durable()
@@ -499,6 +531,7 @@ class EmbeddedEngine:
         return await self._fill(RequestPage(filter, limit, cursor, self.clock.now()))
 
     async def _fill(self, page: RunPage | RequestPage) -> Page[Any]:
+        """Read until the page is complete, which may take several reads, and return it."""
         self._check_open()
         while not await self.readers.read(page.read, page.needs if isinstance(page, RequestPage) else None):
             pass
@@ -520,43 +553,43 @@ class EmbeddedEngine:
 
     async def steps(self, run_id: str) -> list[StepRecord]:
         run = await self.find(run_id)
-        found = await self.readers.read(lambda reader: read_steps(reader, run))
+        steps = await self.readers.read(lambda reader: read_steps(reader, run))
         for step in self.worker.running.of(run.key):  # the journal may not have them yet
-            found.add_running(step.facts)
-        return found.listed()
+            steps.add_running(step.facts)
+        return steps.listed()
 
     async def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
         key = None if run_id is None else (await self.find(run_id)).key
         cursor = listing.EventCursor(key, after)
-        waiting = asyncio.Event()
-        stop = self.router.subscribe(waiting)
+        committed = asyncio.Event()
+        unsubscribe = self.router.subscribe(committed)
         try:
             while True:
-                waiting.clear()
-                found = await self.readers.read_small(partial(cursor.read, limit=_EVENTS_AT_ONCE), needs=())
-                for event in found:
+                committed.clear()
+                events = await self.readers.read_small(partial(cursor.read, limit=_EVENTS_AT_ONCE), needs=())
+                for event in events:
                     yield event
-                if len(found) == _EVENTS_AT_ONCE:
+                if len(events) == _EVENTS_AT_ONCE:
                     await asyncio.sleep(0)  # or reading a long history would block the event loop
-                if key is not None and not found:
+                if key is not None and not events:
                     state = await self.readers.read_small(lambda reader: reader.load(key), needs=())
                     if state is None:
                         raise RunNotFoundError(run_id or "")
                     if state.is_final and cursor.after >= state.event:
                         return
-                if not found:
-                    await waiting.wait()
+                if not events:
+                    await committed.wait()
                     if self._closed:
                         raise EngineClosedError()
         finally:
-            stop()
+            unsubscribe()
 
     async def read_events(self, run_id: str | None, after: int, limit: int) -> list[Event]:
         def read(reader: Reader, key: int | None = None) -> list[Event]:
-            ids = {} if key is None or run_id is None or self._key_by_id.get(run_id) != key else {key: run_id}
+            id_by_key = {} if key is None or run_id is None or self._key_by_id.get(run_id) != key else {key: run_id}
             if limit < 0:
                 return listing.newest_events(reader, key, -limit)
-            return listing.events_after(reader, key, after, limit, ids)
+            return listing.events_after(reader, key, after, limit, id_by_key)
 
         self._check_open()
         if run_id is None:
@@ -575,8 +608,8 @@ class EmbeddedEngine:
 
     async def stream_items(self, run_id: str, after: str | None) -> AsyncGenerator[list[StreamItem]]:
         batches = self.follow(StreamReader(await self.find(run_id), after))
-        async with contextlib.aclosing(as_items(batches, partial(item_of, self))) as found:
-            async for items in found:
+        async with contextlib.aclosing(as_items(batches, partial(item_of, self))) as item_batches:
+            async for items in item_batches:
                 yield items
 
     def follow(self, follower: RunFollower[T]) -> AsyncGenerator[list[T]]:
@@ -605,9 +638,9 @@ class EmbeddedEngine:
     # -------------------------------------------------------------- maintenance
 
     async def delete(self, run_id: str) -> None:
-        run, who = await self.find(run_id), acting.get()
+        run, actor = await self.find(run_id), acting.get()
         self.run_logs.flush()
-        await self.writer.execute_grouped(retention.delete, retention.DeleteRequest(run, who), force_sync=True)
+        await self.writer.execute_grouped(retention.delete, retention.DeleteRequest(run, actor), force_sync=True)
         self.router.notify_deleted()
 
     async def prune(
@@ -616,8 +649,8 @@ class EmbeddedEngine:
         return (await self._prune(older_than, only or Filter(), spares_kept=spares_kept)).removed
 
     async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Removed:
-        done = await self._prune(older_than, only, finds_started=True, started=started)
-        return Removed(runs=done.removed, remaining=await self.readers.read(done.remaining))
+        prune = await self._prune(older_than, only, finds_started=True, started=started)
+        return Removed(runs=prune.removed, remaining=await self.readers.read(prune.remaining))
 
     async def _prune(self, older_than: datetime | timedelta, only: Filter, **options: bool) -> Prune:
         self._check_open()
@@ -643,7 +676,7 @@ class EmbeddedEngine:
     async def queues(self) -> list[QueueHealth]:
         self._check_open()
         is_alive = self.database.observe_workers()
-        return await self.readers.read(lambda one: read_queues(one, self.clock.now(), is_alive))
+        return await self.readers.read(lambda reader: read_queues(reader, self.clock.now(), is_alive))
 
     async def statistics(self) -> Statistics:
         self._check_open()
@@ -657,8 +690,8 @@ class EmbeddedEngine:
 
     async def _aggregate(self, aggregate: Callable[..., T], filter: Filter, columns: int) -> T:
         self._check_open()
-        words, now = self.store.dialect, self.clock.now()
-        return await self.readers.read(lambda reader: aggregate(reader, filter, columns, words, now))
+        dialect, now = self.store.dialect, self.clock.now()
+        return await self.readers.read(lambda reader: aggregate(reader, filter, columns, dialect, now))
 
     async def problems(self) -> list[str]:
         self._check_open()
@@ -670,7 +703,9 @@ class EmbeddedEngine:
 
     async def workers(self) -> list[WorkerInfo]:
         await self._yield_to_loop()
-        rows = await self.readers.read_small(lambda one: one.rows_for_display("all_workers", (limits.PAGE_SIZE,)), ())
+        rows = await self.readers.read_small(
+            lambda reader: reader.rows_for_display("all_workers", (limits.PAGE_SIZE,)), ()
+        )
         is_alive = self.database.observe_workers()
         return [worker_info(row, self.clock.now(), is_alive) for row in rows]
 
@@ -688,9 +723,10 @@ class EmbeddedEngine:
                 try:
                     await self._close()
                 finally:
-                    await self.lifespans.leave()  # last, so that a slow one keeps no run from the next worker
+                    await self.lifespans.leave()  # last, so that a slow exit does not delay the release of runs
 
     async def _close(self) -> None:
+        """Stop the parts in order: first all that may still write, then the readers and the writer, then the store."""
         self.timers.stop()
         if self._membership is not None:
             self._membership.stop_checks()

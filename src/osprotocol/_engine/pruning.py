@@ -29,8 +29,10 @@ from osprotocol.protocol._pruning import KeptReason, Remaining
 _AT_ONCE = 100
 """The most runs, not counting their children, that one commit deletes."""
 _NAMED = 20
-"""The most run ids that the report lists for one reason. A prune by label lists all that it has itself found and
-kept."""
+"""The most run ids that the report lists for one reason.
+
+In a prune by label, the limit does not apply to the reasons "needed", "webhook" and "started".
+"""
 _MESSAGES: dict[KeptReason, str] = {
     "unfinished": "not ended; cancel, then prune again",
     "newer": "ended after the given time",

@@ -114,6 +114,7 @@ def _on_sigterm(number: int, frame: FrameType | None) -> None:
     engines = [engine for engine in _engines if engine.worker.loop.is_running()]
     if not engines:
         _terminate()
+    # Record this at once, because a step may fail from the same signal before the event loop begins the shutdown.
     note_interruption()
     process_exit.is_ours = True
     process_exit.set_deadline(max(engine.shutdown.grace_s for engine in engines) + CLEANUP_S, _TERMINATED)
