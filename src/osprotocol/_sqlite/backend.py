@@ -1,4 +1,8 @@
-"""The backend for a store in a local SQLite file."""
+"""`SqliteBackend`: runs the embedded engine on a local SQLite file.
+
+Opening a store also installs the guard that keeps Python's own `sqlite3` module from opening the same file, which could
+damage it.
+"""
 
 from __future__ import annotations
 

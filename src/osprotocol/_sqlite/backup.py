@@ -1,4 +1,9 @@
-"""Copies of a database that others work on."""
+"""Copies a SQLite database while other processes continue to use it.
+
+A plain file copy would miss the commits in the write-ahead log, or catch one halfway. This module uses SQLite's online
+backup instead, which yields the database as of one commit. A backup is written under a temporary name and then renamed,
+so the target is either complete or absent. Upgrades and the replay check use `copy_into` for their own copies.
+"""
 
 from __future__ import annotations
 
@@ -16,10 +21,17 @@ from osprotocol._store.restore import mark_as_backup
 from osprotocol.errors import ReadOnlyError
 
 Using = Callable[[], AbstractContextManager[None]]
+"""Returns a context manager that protects a read from being overwritten, normally `FileLocks.reading`."""
 
 
 def partial_file_for(target: Path) -> Path:
-    """Create the private file that becomes a backup once it is complete."""
+    """Create the empty ``.part`` file that is renamed to `target` once it is complete, and return its path.
+
+    Only its owner can open the file. A leftover from an interrupted backup is replaced.
+
+    Raises:
+        ReadOnlyError: the target exists already, or the file cannot be created.
+    """
     if target.exists():
         raise ReadOnlyError(str(target), "it already exists")
     partial = target.with_name(target.name + ".part")
@@ -31,36 +43,42 @@ def partial_file_for(target: Path) -> Path:
     return partial
 
 
-def backup(source: Path, target: Path, now: int, reader: Using = contextlib.nullcontext) -> None:
-    """Copy a database with SQLite's online backup; the copy is complete and consistent, and knows that it is one.
+def backup(source: Path, target: Path, now: int, read_lock: Using = contextlib.nullcontext) -> None:
+    """Write a consistent backup of a database to a new file.
+
+    The copy is marked as a backup, so that a process that opens it later treats it as a restore.
 
     Args:
-        source: the file.
+        source: the database file, which may be in use.
         target: the new file.
-        now: the instant that it says it was made at.
-        reader: around each part of it.
+        now: the time that is recorded as the backup's time.
+        read_lock: entered around each batch of pages that is copied.
 
     Raises:
         ReadOnlyError: the target exists already or cannot be written.
     """
     partial = partial_file_for(target)
-    with translated(source), contextlib.closing(apsw.Connection(str(partial))) as writing:
-        copy_into(writing, source, reader)
-        mark_as_backup(lambda name, *values: writing.execute(QUERIES[name], values).fetchall(), source, now)
-        writing.execute("PRAGMA journal_mode = DELETE")
+    with translated(source), contextlib.closing(apsw.Connection(str(partial))) as destination:
+        copy_into(destination, source, read_lock)
+        mark_as_backup(lambda name, *values: destination.execute(QUERIES[name], values).fetchall(), source, now)
+        # Leave WAL mode, so that the backup is one self-contained file.
+        destination.execute("PRAGMA journal_mode = DELETE")
     retry_while_busy(lambda: partial.rename(target))
     system.sync_folder(target.parent)
 
 
-def copy_into(copy: apsw.Connection, path: Path, reader: Using = contextlib.nullcontext) -> None:
-    """Fill a new database with everything that one has, as of one commit, while others work on it."""
+def copy_into(destination: apsw.Connection, path: Path, read_lock: Using = contextlib.nullcontext) -> None:
+    """Copy the database at `path`, as of one commit, into the empty database `destination`.
+
+    Other processes may write meanwhile. `read_lock` is entered around each batch of pages.
+    """
     with contextlib.closing(apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE)) as source:
         set_busy_timeout(source, BUSY_MS)
-        copying = copy.backup("main", source, "main")
+        copying = destination.backup("main", source, "main")
         try:
             while not copying.done:
-                with reader():
+                with read_lock():
                     copying.step(1_000)
         finally:
-            with contextlib.suppress(apsw.Error):  # it tells once more what a step told
+            with contextlib.suppress(apsw.Error):  # it would repeat the error that a step has raised
                 copying.finish()

@@ -1,4 +1,12 @@
-"""Opening the database file: location, checks, settings, schema, and the translation of SQLite's errors."""
+"""Finds, checks, opens and migrates the SQLite database file, and translates SQLite's errors.
+
+Durability and the ownership of runs depend on working file locks, a write-ahead log and certain connection settings. So
+the checks here reject systems and locations that cannot provide them, and `open_connection` applies the settings.
+`Store` calls these functions when it opens a file, as do tools that work on the file directly.
+
+To change the schema, edit ``sql/runs.sql`` or ``sql/books.sql`` (the tables of the server's services), add
+``sql/version_N.sql`` with the same change for existing files, and raise `SCHEMA_VERSION` to N.
+"""
 
 from __future__ import annotations
 
@@ -29,69 +37,77 @@ from osprotocol.errors import (
 
 SCHEMA_VERSION = 25
 SCHEMA = read_sql("_sqlite", "runs.sql") + read_sql("_sqlite", "books.sql")
-"""The tables of a new file."""
+"""The SQL that creates the current schema in a new file."""
 MIGRATIONS = {number: read_sql("_sqlite", f"version_{number}.sql") for number in range(2, SCHEMA_VERSION + 1)}
 """SQL that takes a database from the version before to the version that is the key."""
 
 MOVED = 2**31 - 1
-"""The version of a file whose runs are elsewhere now: the setting ``moved-to`` says where."""
+"""The schema version of a file whose runs `osp move` has moved elsewhere. The setting ``moved-to`` says where."""
 _LOCKS_IN_THE_FILE = 3
-"""The first version whose workers lock a byte of the database; see `locks`."""
+"""The first schema version whose workers lock a byte of the database file instead of a separate lock file."""
 IN_USE = "a process with an older osprotocol is using it; stop that process first"
+"""The error text for an upgrade that a running worker of an older release prevents."""
 _APPLICATION_ID = 0x4F535052
+""""OSPR" in ASCII. It is stored in the file's header, and identifies the database as ours."""
 _LEAST_SQLITE = (3, 51, 3)
 BUSY_MS = 10_000
-"""How long another process that writes is waited for."""
+"""How long to wait for a lock that another process holds."""
 IMPATIENT_MS = 10
-"""The same on the event loop, where everybody else would wait too."""
+"""How long to wait for such a lock on the event loop, where the wait blocks all other tasks."""
 _PAUSE_S = 0.001
 _BUSY_FILE_RETRIES, _BUSY_FILE_PAUSE_S = 40, 0.05
 _LEAST_FREE_BYTES = 65_536
+"""With less free space than this, an I/O error is reported as a full disk."""
 _REMOTE = (
     *("nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "afs", "afpfs", "webdav", "ceph", "glusterfs", "lustre"),
     "a network drive",  # Windows does not name the protocol
 )
 _IN_USER_SPACE = ("fuse", "macfuse", "osxfuse")
 _SHARED_WITH_HOST = ("virtiofs", "fakeowner", "vboxsf", "prl_fs", "vmhgfs", "drvfs")
-"""Folders that a virtual machine has from its host, as with Docker Desktop."""
+"""The file systems of folders that a host shares with a virtual machine, as Docker Desktop does."""
 _DURABILITIES = {"full": "FULL", "normal": "NORMAL", "off": "OFF"}
+"""The value of ``PRAGMA synchronous`` for each durability setting."""
 
 
 def find_database(start: Path) -> Path:
-    """The nearest ``.osp/runs.db`` upward from a folder, else where a new one goes.
+    """Return the nearest ``.osp/runs.db`` in `start` or a folder above it, or else the path for a new one in `start`.
 
     Raises:
-        UntrustedDatabaseError: who else may write the one that was found could have runs executed as us.
+        UntrustedDatabaseError: other users may write to the database that was found, so they could have runs executed
+            with this user's rights.
     """
     check_sqlite()
     for folder in (start, *start.parents):
-        found = folder / ".osp" / "runs.db"
-        if found.exists():
-            _check_trust(found)
-            return found
-    new = start / ".osp" / "runs.db"
-    if new.parent.exists() and (reason := system.why_untrusted(new.parent)):
-        _warn_of_later_rejection(new, reason)
-    return new
+        candidate = folder / ".osp" / "runs.db"
+        if candidate.exists():
+            _check_trust(candidate)
+            return candidate
+    new_path = start / ".osp" / "runs.db"
+    if new_path.parent.exists() and (reason := system.why_untrusted(new_path.parent)):
+        _warn_of_later_rejection(new_path, reason)
+    return new_path
 
 
-@cache  # one start looks for its database several times
+@cache  # warn only once, although a process looks for its database several times
 def _warn_of_later_rejection(path: Path, reason: str) -> None:
-    """Warn, and do not raise: a job that starts only once works in such a folder."""
+    """Warn that a new database in an untrusted folder will be rejected the next time that it is found.
+
+    This is not an error, because a job that starts only once works in such a folder.
+    """
     logging.getLogger("osprotocol").warning(
         "%s, so a database there is rejected once it exists; to keep using it, set OSP_URL=%s", reason, path
     )
 
 
 def _check_trust(path: Path) -> None:
-    for place in (path.parent, path):
-        if reason := system.why_untrusted(place):
+    for location in (path.parent, path):
+        if reason := system.why_untrusted(location):
             raise UntrustedDatabaseError(str(path), reason)
 
 
 @contextlib.contextmanager
 def translated(path: Path | str) -> Iterator[None]:
-    """SQLite's errors inside as errors of ours."""
+    """Raise SQLite's errors in the block as `StoreError` or a subclass. `path` names the database in the message."""
     try:
         yield
     except apsw.Error as error:
@@ -101,7 +117,7 @@ def translated(path: Path | str) -> Iterator[None]:
 
 
 def translate(error: apsw.Error, path: Path | str) -> StoreError:
-    """The error of ours that an error of SQLite is."""
+    """Return the `StoreError` that corresponds to an apsw error in the database at `path`."""
     detail = str(error)
     if isinstance(error, apsw.FullError) or (isinstance(error, apsw.IOError) and _is_full(Path(path))):
         return StorageFullError(str(path), detail)
@@ -111,19 +127,22 @@ def translate(error: apsw.Error, path: Path | str) -> StoreError:
         return ReadOnlyError(str(path), "unable to open the file")
     if isinstance(error, apsw.CorruptError | apsw.NotADBError):
         return CorruptDatabaseError(str(path), detail)
-    if isinstance(error, apsw.BusyError | apsw.ProtocolError):  # the latter is about a lock of the log
+    if isinstance(error, apsw.BusyError | apsw.ProtocolError):  # the latter means a lost race for a log lock
         return locked_error(str(path))
     return StoreError(str(path), detail)
 
 
 def locked_error(path: str) -> StoreError:
-    """The error after `BUSY_MS` without a lock. It begins with SQLite's words, which people search for."""
+    """Return the error for a lock that was not free within `BUSY_MS`.
+
+    Its message begins with SQLite's own wording, which people search for.
+    """
     advice = f"find that process with {system.OPEN_FILES_TOOL}, and let it commit, or close it"
     return StoreError(path, f"database is locked: another process has locked it for {BUSY_MS} ms; {advice}")
 
 
 def failure_of(error: Exception, path: Path) -> OSProtocolError:
-    """The error of ours that a commit fails with."""
+    """Return the osprotocol error to report for any exception that has failed a commit."""
     if isinstance(error, apsw.Error):
         return translate(error, path)
     if isinstance(error, OSProtocolError):
@@ -132,7 +151,7 @@ def failure_of(error: Exception, path: Path) -> OSProtocolError:
 
 
 def _is_full(path: Path) -> bool:
-    """Whether the disk has no room: SQLite tells it as an I/O error where its shared memory does not fit."""
+    """Return whether the disk is full. SQLite reports only an I/O error if its shared-memory file does not fit."""
     try:
         return shutil.disk_usage(path.parent).free < _LEAST_FREE_BYTES
     except OSError:
@@ -140,7 +159,11 @@ def _is_full(path: Path) -> bool:
 
 
 def check_platform() -> None:
-    """Refuse where the locks that ownership stands on do not exist."""
+    """Check that this system has the file locks that the store needs, and a SQLite version that is safe.
+
+    Raises:
+        EngineError: it lacks either.
+    """
     check_sqlite()
     version = tuple(int(part) for part in apsw.sqlite_lib_version().split("."))
     if version < _LEAST_SQLITE:
@@ -152,18 +175,24 @@ def check_platform() -> None:
 
 
 def identity_of(path: Path | str) -> tuple[int, int] | None:
-    """Which file a path leads to; None if there is none."""
+    """Return the device and inode that identify the file at a path, or None if they cannot be read."""
     try:
-        found = os.stat(path)
+        stat = os.stat(path)
     except OSError:
         return None
-    return found.st_dev, found.st_ino
+    return stat.st_dev, stat.st_ino
 
 
 def check_filesystem(path: Path) -> str | None:
-    """Refuse network and user-space file systems, and return a warning about a folder that a virtual machine shares.
+    """Reject network and user-space (FUSE) file systems, on which SQLite's locks are unreliable.
 
-    ``OSP_UNSAFE_FILESYSTEM=1`` allows all. ``fuseblk`` is a disk of this machine that a program reads (NTFS, exFAT).
+    ``OSP_UNSAFE_FILESYSTEM=1`` turns the check off. ``fuseblk`` is allowed, because it is a local disk (NTFS, exFAT).
+
+    Returns:
+        A warning if a virtual machine shares the folder with its host; otherwise None.
+
+    Raises:
+        UnsupportedFilesystemError: the file system is rejected.
     """
     if os.environ.get("OSP_UNSAFE_FILESYSTEM") == "1":
         return None
@@ -179,25 +208,35 @@ def check_filesystem(path: Path) -> str | None:
 
 
 def prepare_folder(path: Path) -> None:
-    """Create the folders and the file that are missing, all private. The others keep their permissions."""
+    """Create the database file and its folders if they are missing, accessible only to this user.
+
+    Existing ones keep their permissions. A new ``.osp`` folder also gets a ``.gitignore``.
+
+    Raises:
+        ReadOnlyError: they cannot be created.
+    """
     try:
-        made = [folder for folder in (path.parent, *path.parent.parents) if not folder.exists()]
-        for folder in reversed(made):
-            with contextlib.suppress(FileExistsError):  # another process may be as quick
+        missing_folders = [folder for folder in (path.parent, *path.parent.parents) if not folder.exists()]
+        for folder in reversed(missing_folders):
+            with contextlib.suppress(FileExistsError):  # another process may create it first
                 system.create_private_folder(folder)
             system.sync_folder(folder.parent)
-        if made and path.parent.name == ".osp":
+        if missing_folders and path.parent.name == ".osp":
             (path.parent / ".gitignore").write_text("*\n", encoding="utf-8")
         if not path.exists():
             with contextlib.suppress(FileExistsError):
-                system.create_private_file(Path(os.path.realpath(path)))  # its name lasts with SQLite's first sync
-            path.stat()  # what took the name may be a loop of links
+                # The folder needs no sync here: SQLite's first sync makes the new entry durable.
+                system.create_private_file(Path(os.path.realpath(path)))
+            path.stat()  # raises if the name is taken by a loop of symbolic links
     except OSError as error:
         raise ReadOnlyError(str(path), error.strerror or str(error)) from None
 
 
 def retry_while_busy(operation: Callable[[], object]) -> None:
-    """Do something to a file, with two seconds of retries on a system where other programs can be in the way."""
+    """Call a file operation, and on Windows retry it for two seconds if it raises `OSError`.
+
+    There, an operation can fail only because another program, such as a virus scanner, has the file open.
+    """
     for _ in range(_BUSY_FILE_RETRIES if system.FILES_MAY_BE_BUSY else 0):
         with contextlib.suppress(OSError):
             operation()
@@ -207,21 +246,27 @@ def retry_while_busy(operation: Callable[[], object]) -> None:
 
 
 def check_one_file(path: Path) -> None:
-    """Refuse a folder, and a file with several names: through each of them SQLite would keep a log of its own."""
+    """Raise `StoreError` if the path is a folder, or a file with several hard links.
+
+    SQLite would keep a separate write-ahead log for each link, which damages the database.
+    """
     if path.is_dir():
         raise StoreError(str(path), f"is a folder; name the file in it, for example {path / 'runs.db'}")
-    names = path.stat().st_nlink
-    if names > 1:
+    link_count = path.stat().st_nlink
+    if link_count > 1:
         raise StoreError(
             str(path),
-            f"the file has {names} hard links, and using two of them damages it; remove the other links, or copy the "
+            f"the file has {link_count} hard links, and using two of them damages it; remove the other links, or copy the "
             f"file with cp and open the copy",
         )
 
 
 @contextlib.contextmanager
 def closed_on_error(connection: apsw.Connection) -> Iterator[None]:
-    """Leave no connection behind, with its locks, for as long as somebody holds the error."""
+    """Close the connection if the block raises.
+
+    Otherwise the error's traceback would keep the connection and its locks alive.
+    """
     try:
         yield
     except BaseException:
@@ -230,27 +275,35 @@ def closed_on_error(connection: apsw.Connection) -> Iterator[None]:
 
 
 def give_up(connection: apsw.Connection) -> None:
-    """Close a connection that nothing is expected of any more, whatever the disk says to it."""
+    """Close a connection that is no longer needed, and ignore any error from SQLite."""
     with contextlib.suppress(apsw.Error):
         connection.close()
 
 
 def open_connection(path: Path, durability: str, *, vfs: str | None = None) -> apsw.Connection:
-    """A connection for writing, with the settings that the promises stand on."""
+    """Open an existing file for writing, in WAL mode and with the settings that the durability guarantees need.
+
+    `vfs` names a SQLite virtual file system, for tests.
+
+    Raises:
+        ReadOnlyError: the file cannot be written.
+        EngineError: the disk does not support a write-ahead log, or `durability` is invalid.
+    """
     with translated(path):
         connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE, vfs=vfs)
         with closed_on_error(connection):
             set_busy_timeout(connection, BUSY_MS)
             if connection.readonly("main"):
-                # SQLite falls back to reading without a word; the first run would find out.
+                # SQLite silently falls back to read-only mode, which would only show when the first run starts.
                 raise ReadOnlyError(str(path), "the file is read-only")
             mode = _begin_log(connection)
             if mode != "wal":
                 raise EngineError(str(path), f"cannot use a write-ahead log on this disk (journal mode {mode})")
             set_durability(connection, durability)
+            # On macOS, only a full sync flushes the drive's cache.
             connection.execute("PRAGMA fullfsync = 1; PRAGMA checkpoint_fullfsync = 1; PRAGMA trusted_schema = 0")
             connection.execute("PRAGMA cache_size = -4000; PRAGMA temp_store = MEMORY")
-            # Plans ignore the bound values. Otherwise many statements are compiled anew for each execution.
+            # Make query plans ignore bound values. Otherwise many statements are recompiled for each execution.
             connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
             # A long read makes the log grow. This shrinks it afterwards, to four times its usual size.
             connection.pragma("journal_size_limit", 16 << 20)
@@ -258,10 +311,12 @@ def open_connection(path: Path, durability: str, *, vfs: str | None = None) -> a
 
 
 def open_alone(path: Path) -> apsw.Connection:
-    """A connection beside which there is no other one, and none comes.
+    """Open the database exclusively, so that no other connection can use it until this one is closed.
+
+    This also takes the file out of WAL mode.
 
     Raises:
-        StoreError: there is one.
+        StoreError: another connection has the file open.
     """
     connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE)
     with closed_on_error(connection):
@@ -276,7 +331,10 @@ def open_alone(path: Path) -> apsw.Connection:
 
 
 def tables_of(connection: apsw.Connection) -> list[tuple[str, list[str]]]:
-    """The tables with their columns: users first, which others refer to; last those that need the runs."""
+    """Return the name and the column names of each table, in an order in which their rows can be copied.
+
+    ``users`` comes first, because other tables refer to it. The tables that need the rows of ``runs`` come last.
+    """
     names = connection.execute(
         "SELECT name FROM sqlite_schema WHERE type = 'table' "
         "ORDER BY name <> 'users', name IN ('requests', 'kept_parts')"
@@ -288,12 +346,13 @@ def tables_of(connection: apsw.Connection) -> list[tuple[str, list[str]]]:
 
 
 def _begin_log(connection: apsw.Connection) -> str:
-    """Use a write-ahead log; gives the mode that it is now.
+    """Switch to a write-ahead log, and return the resulting journal mode, which is ``wal`` on success.
 
-    Processes that open a new file at the same moment are in each other's way here, and SQLite, which cannot know who
-    would give way, does not wait. On Windows, neither does the first read while another process builds the log's index.
+    This retries by itself, because SQLite's busy timeout does not apply here. Processes that open a new file at the
+    same moment block each other, and SQLite fails at once rather than risk a deadlock. On Windows, the first read also
+    fails at once while another process builds the log's index.
     """
-    until = monotonic_s() + BUSY_MS / 1_000
+    deadline = monotonic_s() + BUSY_MS / 1_000
     while True:
         try:
             _make_shrinkable(connection)
@@ -301,13 +360,17 @@ def _begin_log(connection: apsw.Connection) -> str:
             version_of(connection)  # the first read creates the shared memory file, which `hold_file` locks
             return mode
         except apsw.BusyError:
-            if monotonic_s() >= until:
+            if monotonic_s() >= deadline:
                 raise
             stand_still(_PAUSE_S)
 
 
 def _make_shrinkable(connection: apsw.Connection) -> None:
-    """Let a new file give pages back later, which can only be set before it has any. The caller does the waiting."""
+    """Turn on incremental vacuum in an empty file, so that it can shrink later.
+
+    This can only be set before the file has any pages. If the file is locked, this raises at once, and the caller
+    retries.
+    """
     if not connection.pragma("page_count"):
         set_busy_timeout(connection, 0)
         try:
@@ -317,7 +380,7 @@ def _make_shrinkable(connection: apsw.Connection) -> None:
 
 
 def open_reader(path: Path, *, vfs: str | None = None) -> apsw.Connection:
-    """A connection that cannot write."""
+    """Open a connection that can only run queries."""
     with translated(path):
         connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE, vfs=vfs)
         with closed_on_error(connection):
@@ -327,42 +390,45 @@ def open_reader(path: Path, *, vfs: str | None = None) -> apsw.Connection:
 
 
 def set_busy_timeout(connection: apsw.Connection, timeout_ms: int) -> None:
-    """Set how long a connection waits for the lock of another one."""
+    """Set how long a connection waits for a lock that another connection holds."""
     connection.set_busy_timeout(timeout_ms)
     if not system.CAN_WAIT_FOR_LOCKS:
-        connection.setlk_timeout(0, 0)  # the call above has set this timeout too
+        # The call above also turns on blocking locks. Turn them off again, so that SQLite polls for the lock.
+        connection.setlk_timeout(0, 0)
 
 
 def set_durability(connection: apsw.Connection, durability: str) -> None:
-    """What a commit waits for: ``full`` for the disk, ``normal`` for the operating system, ``off`` for nothing."""
+    """Set what a commit waits for: ``full`` for the disk, ``normal`` for the operating system, ``off`` for nothing."""
     if durability not in _DURABILITIES:
         raise EngineError("durability", f"must be one of {', '.join(_DURABILITIES)}, not {durability!r}")
     connection.execute(f"PRAGMA synchronous = {_DURABILITIES[durability]}")
 
 
 def migrate(connection: apsw.Connection, path: Path, prepare: Callable[[int], None] | None = None) -> None:
-    """Bring the schema to `SCHEMA_VERSION`, in one transaction that one process wins.
+    """Create the schema in a new file, or upgrade an older one to `SCHEMA_VERSION`, in one transaction.
 
-    That process calls `prepare` with the version of an older file, under the write lock and before any change.
+    If several processes try at once, the first does the work and the others find it done. Before an upgrade, that
+    process calls `prepare` with the file's old version, under the write lock and before any change.
 
     Raises:
         SchemaTooNewError: a newer osprotocol wrote the file.
         CorruptDatabaseError: the file is some other program's database.
-        EngineError: an older osprotocol works on it at this moment.
+        EngineError: an older osprotocol is using the file, or its runs were moved to another database.
     """
     with translated(path):
         if version_of(connection) == SCHEMA_VERSION and _application(connection) == _APPLICATION_ID:
             return
         connection.execute("BEGIN IMMEDIATE")
         try:
+            # Read the version again under the lock, because another process may have migrated the file meanwhile.
             version = version_of(connection)
             if version == MOVED:
-                where = connection.execute("SELECT value FROM settings WHERE name = 'moved-to'").get
-                raise EngineError(str(path), f"its runs were moved to {where}; connect to that database")
+                destination = connection.execute("SELECT value FROM settings WHERE name = 'moved-to'").get
+                raise EngineError(str(path), f"its runs were moved to {destination}; connect to that database")
             if version > SCHEMA_VERSION:
                 raise SchemaTooNewError(str(path), version, SCHEMA_VERSION)
-            tables = connection.execute("SELECT count(*) FROM sqlite_schema").get
-            if _application(connection) != _APPLICATION_ID and tables:
+            schema_objects = connection.execute("SELECT count(*) FROM sqlite_schema").get
+            if _application(connection) != _APPLICATION_ID and schema_objects:
                 raise CorruptDatabaseError(str(path), "it belongs to another program")
             if 0 < version < _LOCKS_IN_THE_FILE:
                 _check_older_workers(path)
@@ -380,7 +446,11 @@ def migrate(connection: apsw.Connection, path: Path, prepare: Callable[[int], No
 
 
 def _check_older_workers(path: Path) -> None:
-    """Workers of older versions have lock files of their own: they would take ours for dead, and ours them."""
+    """Raise if a worker that uses the old lock files is alive, and otherwise delete those files.
+
+    Before `_LOCKS_IN_THE_FILE`, each worker locked a file of its own. Such workers and current ones would take each
+    other for dead.
+    """
     folder = Path(f"{os.path.realpath(path)}-workers")
     if any(map(system.has_record_lock, folder.glob("*.lock"))):
         raise EngineError(str(path), IN_USE)
@@ -388,7 +458,7 @@ def _check_older_workers(path: Path) -> None:
 
 
 def version_of(connection: apsw.Connection) -> int:
-    """The schema version of a file; 0 for a new one."""
+    """Return the schema version of a file, which is 0 for a new one."""
     return int(connection.execute("PRAGMA user_version").get)
 
 

@@ -1,4 +1,8 @@
-"""Examining a database file from outside, also one that cannot be opened for work."""
+"""The checks of `osp doctor` for a SQLite database.
+
+They use a connection of their own instead of a store, so they also work on a file that is damaged or has another schema
+version, and they never migrate it. Problems are reported as findings, not raised.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,10 @@ from osprotocol.errors import EngineError
 
 
 def examine(path: Path) -> Iterator[Finding]:
-    """Check platform, location, file system, schema and integrity of a database. Changes nothing."""
+    """Yield findings on a database's platform, location, permissions, file system, schema and integrity.
+
+    This changes nothing.
+    """
     yield _attempt("sqlite", f"SQLite {apsw.sqlite_lib_version()}, apsw {apsw.apsw_version()}", check_platform)
     if not path.exists():
         yield Finding("location", "note", f"{path}: no database yet; 'osp run' creates one")
@@ -33,16 +40,24 @@ def examine(path: Path) -> Iterator[Finding]:
     yield from _inside(path)
 
 
-def _attempt(check: str, message: str, run: object) -> Finding:
-    assert callable(run), "a check is a function"
+def _attempt(check: str, good_message: str, function: object) -> Finding:
+    """Call a check function, and return its outcome as a finding under the name `check`.
+
+    The finding is bad if the function raises `EngineError`, a note if it returns a warning, and otherwise good.
+    """
+    assert callable(function), "a check is a function"
     try:
-        warning = run()
+        warning = function()
     except EngineError as error:
         return Finding(check, "bad", str(error))
-    return Finding(check, "note", warning) if warning else Finding(check, "good", message)
+    return Finding(check, "note", warning) if warning else Finding(check, "good", good_message)
 
 
 def _inside(path: Path) -> Iterator[Finding]:
+    """Open the file, and yield findings on its schema and integrity.
+
+    The audit log and the stored values are checked only if the file is intact and has the current schema.
+    """
     try:
         connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE)
     except apsw.Error as error:
@@ -84,11 +99,12 @@ def _inside(path: Path) -> Iterator[Finding]:
 
 
 def _chain(connection: apsw.Connection) -> Finding:
+    """Verify the hash chain of the audit log, in one snapshot."""
     connection.execute("BEGIN")
     newest = connection.execute(QUERIES["newest_audit"], (1,)).fetchone()
-    broken = first_altered(lambda query: connection.execute(QUERIES[query]))
+    altered_number = first_altered(lambda query: connection.execute(QUERIES[query]))
     connection.execute("COMMIT")
-    if broken is not None:
-        return Finding("audit", "bad", f"record {broken} of the audit log was changed or removed")
+    if altered_number is not None:
+        return Finding("audit", "bad", f"record {altered_number} of the audit log was changed or removed")
     records, _hash = newest or (0, "")
     return Finding("audit", "good", f"{records} records, none changed")

@@ -1,6 +1,10 @@
-"""Being told by the operating system that a file was touched or written, so that an idle process need not look.
+"""Watches SQLite's write-ahead log for the commits of other processes, so that an idle process need not poll.
 
-inotify on Linux, kqueue on macOS. Where neither can be had the caller looks from time to time instead.
+This uses inotify on Linux and kqueue on macOS. Elsewhere there is no watcher, and `ChangeFeed` polls instead.
+
+A watcher's descriptor becomes readable on two kinds of events. The first is the signal that a process sends after its
+commit by touching the log (`FileLocks.signal_commit`). The second is any write to the log, which counts only after
+``report_writes(True)``. Neither watcher `is_exact`, because a writer may die between its commit and its signal.
 """
 
 from __future__ import annotations
@@ -16,10 +20,13 @@ from typing import Any
 
 from osprotocol._store.interface import WriteWatcher
 
+# The event masks of <sys/inotify.h>.
 _IN_MODIFY, _IN_CLOSE_WRITE = 0x2, 0x8
 
 
 class _Inotify:
+    """The `WriteWatcher` for Linux. A commit is signalled by opening the log for writing and closing it again."""
+
     is_exact = False
 
     def __init__(self, path: Path) -> None:
@@ -46,14 +53,16 @@ class _Inotify:
     def close(self) -> None:
         if self._descriptor >= 0:
             descriptor, self._descriptor = self._descriptor, -1
-            # Linux first waits until no processor can still look at the watch, which takes some 10 ms.
+            # Close on another thread: Linux first waits until no CPU can still use the watch, which takes about 10 ms.
             try:
                 threading.Thread(target=os.close, args=(descriptor,), daemon=True).start()
-            except RuntimeError:  # there is no thread to be had, as when the interpreter ends
+            except RuntimeError:  # no thread can be started, for example while the interpreter exits
                 os.close(descriptor)
 
 
 class _Kqueue:
+    """The `WriteWatcher` for macOS. A commit is signalled by updating the log's timestamps."""
+
     is_exact = False
 
     def __init__(self, path: Path) -> None:
@@ -82,8 +91,8 @@ class _Kqueue:
 
     def close(self) -> None:
         self._queue.close()
-        # Kept open until here: POSIX locks of a file go when any descriptor of it is closed. SQLite locks the
-        # database and its shared-memory file, not the log that is watched, so closing this one drops none.
+        # Closing any descriptor of a file releases the process's POSIX locks on that file. That is harmless here:
+        # SQLite locks the database and its shared-memory file, but not the log that is watched.
         os.close(self._file)
 
 
@@ -91,9 +100,9 @@ _WATCH_BY_PLATFORM: dict[str, type[_Inotify | _Kqueue]] = {"linux": _Inotify, "d
 
 
 def watch_file(path: Path) -> WriteWatcher | None:
-    """A watch on a file; None where the system offers none."""
-    watch = _WATCH_BY_PLATFORM.get(sys.platform)
+    """Return a watcher for a file, or None if this system has none or cannot set one up."""
+    watcher_class = _WATCH_BY_PLATFORM.get(sys.platform)
     try:
-        return None if watch is None else watch(path)
+        return None if watcher_class is None else watcher_class(path)
     except (OSError, AttributeError):
         return None

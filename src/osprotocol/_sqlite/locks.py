@@ -1,6 +1,11 @@
-"""Locks on a database file that hold whatever else this process does with the file.
+"""File locks that decide which process may write to a SQLite database, and show which workers are alive.
 
-They lie on bytes that SQLite never uses, and say who writes and which workers live.
+Each lock covers a byte far beyond the end of the database file, which SQLite never uses. One byte is the write lock,
+and each worker locks a byte of its own. The operating system releases a lock when its process ends, so other processes
+see a worker's death at once, without leases or heartbeats.
+
+On POSIX systems, a process can lose SQLite's own locks without noticing, so `PosixLocks` also duplicates those with a
+more robust kind of lock. All stores of a process on one file share one `FileLocks`, which `hold_file` returns.
 """
 
 from __future__ import annotations
@@ -32,42 +37,57 @@ except ImportError:  # Windows
     fcntl = None  # type: ignore[assignment]
 
 _SHARED: Final = 0x4000_0002, 510
-"""Of the database: whoever can have these bytes for itself is alone with it. sqlite.org/fileformat2.html#lockbyte"""
+"""The offset and length of SQLite's shared lock in the database file.
+
+A connection that can lock this range exclusively assumes that it is the only one. See
+sqlite.org/fileformat2.html#lockbyte.
+"""
 _MARKS: Final = 124, 4
-"""Of the shared memory (``-shm``): nobody overwrites what is still read. sqlite.org/walformat.html#wal_locks"""
+"""The offset and length of SQLite's read locks in the shared-memory file (``-shm``).
+
+While they are held, no process overwrites pages that a reader may need. See sqlite.org/walformat.html#wal_locks.
+"""
 _MEMORY: Final = 128, 1
-"""Of the shared memory: somebody uses it, so that it is not begun anew."""
+"""The range in the shared-memory file whose lock shows that the file is in use, so that SQLite does not reset it."""
 _WRITING: Final = 1 << 62
-"""Of the database, far behind its end: who writes. Worker N has the Nth byte behind it for as long as it lives."""
+"""The byte of the database file that is our write lock. Worker N locks byte ``_WRITING + N`` while it is alive."""
 _PRESENT: Final = _WRITING - 1
-"""Of the database: shared by the processes that understand `signal_commit`."""
+"""The byte of the database file on which each process that understands `signal_commit` holds a shared lock."""
 _LOG_WRITER: Final = 120
-"""Of the shared memory: SQLite's own lock for writing, which other programs take too."""
+"""The byte of the shared-memory file that is SQLite's own write lock, which other programs take too."""
 
 _IS_MAC = sys.platform == "darwin"
+# The `fcntl` commands F_OFD_SETLK and F_OFD_GETLK, and the layout of ``struct flock``, which differ by system.
 _SET: Final = 90 if _IS_MAC else 37
 _GET: Final = 92 if _IS_MAC else 36
 _FLOCK: Final = struct.Struct("qqihh" if _IS_MAC else "hhqqi4x")
 _SHORTEST_PAUSE_S = 0.000_25
-"""About half a commit. Earlier tries only take the processor from the writer."""
+"""The first delay before a lock is tried again: about half a commit. Earlier tries only take CPU from the writer."""
 _LONGEST_PAUSE_S = 0.002
 _ALONE_S = 0.025
-"""For so long, a process that was alone does not check again. A newcomer's poll finds those commits."""
+"""How long a process that has found no other process skips signalling. A newcomer finds those commits by polling."""
 
 
 class FileLocks(ABC):
-    """The locks of this process on one database; its stores there share them. `hold_file` makes them.
+    """This process's locks on one database file, shared by all of its stores on that file. Use `hold_file` to get them.
+
+    The class also implements the store's `Liveness`. A subclass supplies the system's functions for locking a byte.
 
     Args:
-        path: the database, without links on the way, open in SQLite and with a write-ahead log.
+        path: the database's real path, without symbolic links. SQLite must already have it open in WAL mode.
+
+    Attributes:
+        _stores: how many open stores share these locks.
+        _turn: excludes the other writers in this process, which the file lock does not.
+        _workers: how many times each worker key of this process is registered.
     """
 
     is_late = False
-    """A lock lasts as long as its process, frozen or not."""
+    """Always False, because a lock lasts as long as its process, even a frozen one."""
     ends_with_process = True
     revision = None
     is_contended = False
-    """The last `begin_writing` had to wait for another process."""
+    """Whether the last `begin_writing` had to wait for another process."""
     _lock_byte: Callable[[int], bool]
     """Locks a byte of the database exclusively, and returns False if another process has it."""
     _unlock_byte: Callable[[int], object]
@@ -82,40 +102,41 @@ class FileLocks(ABC):
 
     # ------------------------------------------------------------------ writing and reading
 
-    def begin_writing(self, patience_s: float) -> bool:
-        """Be the only one that writes, among all stores of all processes; False if others did for so long."""
-        until = monotonic_s() + patience_s
-        if not self._turn.acquire(timeout=patience_s):
+    def begin_writing(self, timeout_s: float) -> bool:
+        """Take the write lock, which excludes all other stores of all processes. Return False after `timeout_s`."""
+        deadline = monotonic_s() + timeout_s
+        if not self._turn.acquire(timeout=timeout_s):
             return False
         self.is_contended = not self._lock_byte(_WRITING)
-        if not self.is_contended or _wait(partial(self._lock_byte, _WRITING), until):
+        if not self.is_contended or _wait(partial(self._lock_byte, _WRITING), deadline):
             return True
         self._turn.release()
         return False
 
     def end_writing(self) -> None:
-        """Let others write."""
+        """Release the write lock."""
         self._unlock_byte(_WRITING)
         self._turn.release()
 
     def is_anyone_writing(self) -> bool:
-        """Whether what is in the log may yet become a commit."""
+        """Return whether a write lock is held, so that data in the log may still become a commit."""
         return self._turn.locked() or self._is_byte_taken(_WRITING)
 
     @abstractmethod
     def signal_commit(self) -> None:
-        """Wake the other stores, if there are any."""
+        """Notify the other stores on this file, if there are any, that a commit is ready to be read."""
 
     @abstractmethod
     def reading(self) -> contextlib.AbstractContextManager[None]:
-        """As long as this lasts nobody overwrites what a reader that begins in it may still need."""
+        """Return a context manager to hold around a read, so that no process overwrites pages that the read needs."""
 
     # ------------------------------------------------------------------ workers
 
     def register(self, worker: int) -> None:
-        """A worker of this process lives, until `unregister` or the end of the process.
+        """Mark a worker of this process as alive, until `unregister` or the end of the process.
 
-        Two may do so with one number: the first could not be stored, and has yet to hear of it.
+        Registrations are counted, because two workers may briefly have the same key: the commit of the first has
+        failed, and it has not yet unregistered.
         """
         if not self._workers[worker]:
             self._take(self._lock_byte, _WRITING + worker)
@@ -131,16 +152,16 @@ class FileLocks(ABC):
             self._unlock_byte(_WRITING + worker)
 
     def is_surely_alive(self, worker: int) -> bool:
-        """A lock leaves no doubt."""
+        """Return the same as `is_alive`, because a lock leaves no uncertainty."""
         return self.is_alive(worker)
 
     def is_alive(self, worker: int) -> bool:
-        """Whether the process of a worker lives, frozen or not."""
+        """Return whether the process of a worker still exists, even if it is frozen."""
         if self._workers[worker]:
-            return True  # one's own locks are not in one's way
+            return True  # testing the byte would not show this process's own lock
         return self._is_byte_taken(_WRITING + worker)
 
-    # ------------------------------------------------------------------ beginning and end
+    # ------------------------------------------------------------------ opening and closing
 
     @property
     def is_unused(self) -> bool:
@@ -148,12 +169,16 @@ class FileLocks(ABC):
         return not self._stores and not _connections_to(self.path)
 
     def share(self) -> None:
-        """Another store of this process is open."""
+        """Count one more store as using these locks. It must end its use with `released`."""
         self._stores += 1
 
     @contextlib.contextmanager
     def released(self) -> Iterator[None]:
-        """Around closing the last connection of a store: if nobody else here has one, SQLite is alone and tidies up."""
+        """End one store's use of the locks. Close the store's last connection inside the block.
+
+        If this process has no other store or connection on the file, the locks are released before the block and closed
+        after it. SQLite can then see whether it is the last connection, and if so checkpoint and delete the log.
+        """
         with _opening:
             self._stores -= 1
             is_last = self._stores == 0 and self._allow_cleanup()
@@ -161,8 +186,8 @@ class FileLocks(ABC):
                 yield
             finally:
                 if is_last:
-                    for file in [file for file, locks in _held.items() if locks is self]:
-                        del _held[file]
+                    for identity in [identity for identity, locks in _held.items() if locks is self]:
+                        del _held[identity]
                     self.close()
 
     @abstractmethod
@@ -171,15 +196,16 @@ class FileLocks(ABC):
 
     @abstractmethod
     def close(self) -> None:
-        """Close the descriptors: each lock ends with the last process that has its descriptor."""
+        """Close the descriptors. A lock ends once every process that has its descriptor has closed it."""
 
     def _take(self, lock: Callable[..., bool], *arguments: int) -> None:
+        """Call `lock` with the arguments until it succeeds. Raise `StoreError` if that takes longer than `BUSY_MS`."""
         if not _wait(partial(lock, *arguments), monotonic_s() + BUSY_MS / 1_000):
             raise locked_error(self.path)
 
 
 class WindowsLocks(FileLocks):
-    """A lock belongs to its handle here, so SQLite cannot lose its own, and ours need not repeat them."""
+    """The locks on Windows, where a lock belongs to its handle. SQLite cannot lose its own, so none is duplicated."""
 
     def __init__(self, path: str) -> None:
         from osprotocol._foundation.systems import win32
@@ -188,7 +214,8 @@ class WindowsLocks(FileLocks):
         with contextlib.ExitStack() as opened:
             # Not `os.open`: in its text mode, the C library cuts a last byte 0x1A off the file.
             files = [opened.enter_context(open(path, "r+b", buffering=0)) for _ in range(2)]
-            # Probes have a handle of their own: to undo one on the other could release an exclusive lock instead.
+            # Testing a byte locks and unlocks it, so tests use a separate handle. On the same handle, the unlock could
+            # release an exclusive lock that is meant to stay.
             holding, probing = (win32.handle_of(file.fileno()) for file in files)
             self._opened = opened.pop_all()
         self._lock_byte = partial(win32.lock_byte, holding)
@@ -196,7 +223,7 @@ class WindowsLocks(FileLocks):
         self._is_byte_taken = partial(win32.is_byte_locked, probing)
 
     def signal_commit(self) -> None:
-        """They poll."""
+        """Do nothing, because processes on Windows poll for commits."""
 
     def reading(self) -> contextlib.AbstractContextManager[None]:
         return contextlib.nullcontext()
@@ -209,11 +236,19 @@ class WindowsLocks(FileLocks):
 
 
 class PosixLocks(FileLocks):
-    """Open file description locks, which end only with their descriptor. They also cover the bytes that SQLite locks.
+    """The locks on Linux and macOS: open file description (OFD) locks, which end only when their descriptor is closed.
 
-    SQLite uses POSIX record locks, and a process loses all of those on a file as soon as anything in it closes that
-    file: a step that archives or greps its project folder unlocks the database without SQLite knowing. Another process
-    then believes to be alone and removes the log that this one writes to, or both write at once.
+    SQLite uses POSIX record locks, and a process loses all of those on a file as soon as any code in it closes that
+    file. So a step that archives or searches its project folder unlocks the database without SQLite knowing. Another
+    process could then assume that it is alone and delete the log that this one writes to, or both could write at once.
+    To prevent that, this class also holds OFD locks on the bytes that SQLite locks.
+
+    Attributes:
+        _file: a descriptor of the database file.
+        _memory: a descriptor of the shared-memory file.
+        _readers: how many `reading` blocks are open in this process. They share one lock.
+        _counting: guards `_readers` and the taking and releasing of that lock.
+        _alone_until_s: the monotonic time until which `signal_commit` assumes that no other process is present.
     """
 
     def __init__(self, path: str) -> None:
@@ -238,7 +273,7 @@ class PosixLocks(FileLocks):
         return super().is_anyone_writing() or _is_taken(self._memory, _LOG_WRITER)
 
     def signal_commit(self) -> None:
-        """Signal through the log, the one file without locks."""
+        """Touch the write-ahead log, which other stores watch. It is the only one of the three files without locks."""
         if self._stores == 1 and monotonic_s() < self._alone_until_s:
             return
         try:
@@ -246,7 +281,7 @@ class PosixLocks(FileLocks):
                 _touch(f"{self.path}-wal")
             else:
                 self._alone_until_s = monotonic_s() + _ALONE_S
-        except OSError as error:  # the commit stands, and their poll finds it
+        except OSError as error:  # the commit has succeeded, and the others find it by polling
             logging.getLogger("osprotocol").debug("cannot signal a commit: %s", error)
 
     @contextlib.contextmanager
@@ -264,10 +299,12 @@ class PosixLocks(FileLocks):
                     _lock(self._memory, fcntl.F_UNLCK, *_MARKS)
 
     def _allow_cleanup(self) -> bool:
-        # To close a descriptor takes the locks of connections that the program has made itself.
+        # Closing our descriptors would drop the POSIX locks of any connection that the program itself has opened. The
+        # one connection that is allowed here is the store's last.
         if _connections_to(self.path) > 1:
             return False
         for descriptor in (self._file, self._memory):
+            # A length of 0 covers the whole file.
             _lock(descriptor, fcntl.F_UNLCK, 0, 0)
         return True
 
@@ -277,25 +314,31 @@ class PosixLocks(FileLocks):
 
 
 def _touch(path: str) -> None:
-    """Signal to the watches on a file, as anyone may who can write it. The process loses its POSIX locks on it."""
+    """Trigger the watchers of a file without changing its content. This needs only write permission.
+
+    The process may lose its POSIX locks on the file.
+    """
     if _IS_MAC:
         os.utime(path)
-    else:  # inotify would not tell a new time from the deletion of the file
+    else:  # inotify reports a new timestamp with the same event as the deletion of the file
         os.close(os.open(path, os.O_WRONLY | os.O_CLOEXEC))
 
 
 @lru_cache
 def _packed(kind: int, start: int, length: int) -> bytes:
+    """Return the ``struct flock`` for a byte range. `kind` is F_RDLCK, F_WRLCK or F_UNLCK."""
     fields = (start, length, 0, kind, os.SEEK_SET) if _IS_MAC else (kind, os.SEEK_SET, start, length, 0)
     return _FLOCK.pack(*fields)
 
 
 def _is_taken(descriptor: int, byte: int) -> bool:
-    answer = _FLOCK.unpack(fcntl.fcntl(descriptor, _GET, _packed(fcntl.F_WRLCK, byte, 1)))
-    return bool(answer[3 if _IS_MAC else 0] != fcntl.F_UNLCK)
+    """Return whether a byte is locked other than through this descriptor, without locking it."""
+    flock = _FLOCK.unpack(fcntl.fcntl(descriptor, _GET, _packed(fcntl.F_WRLCK, byte, 1)))
+    return bool(flock[3 if _IS_MAC else 0] != fcntl.F_UNLCK)
 
 
 def _lock(descriptor: int, kind: int, start: int, length: int = 1) -> bool:
+    """Lock or unlock a byte range without waiting. Return False if a conflicting lock is held."""
     try:
         fcntl.fcntl(descriptor, _SET, _packed(kind, start, length))
     except OSError as error:
@@ -309,10 +352,11 @@ def _lock(descriptor: int, kind: int, start: int, length: int = 1) -> bool:
     return True
 
 
-def _wait(lock: Callable[[], bool], until: float) -> bool:
+def _wait(try_lock: Callable[[], bool], deadline: float) -> bool:
+    """Call `try_lock` with growing pauses until it succeeds. Return False if the monotonic `deadline` passes first."""
     pause_s = _SHORTEST_PAUSE_S
-    while not lock():
-        if monotonic_s() >= until:
+    while not try_lock():
+        if monotonic_s() >= deadline:
             return False
         stand_still(pause_s)
         pause_s = min(2 * pause_s, _LONGEST_PAUSE_S)
@@ -320,34 +364,41 @@ def _wait(lock: Callable[[], bool], until: float) -> bool:
 
 
 _held: dict[tuple[int, int] | None, FileLocks] = {}
+"""The locks of each database that this process has open, by the file's device and inode."""
 _opening = threading.Lock()
+"""Guards `_held` and the count of stores. It is also held across a fork, so that the child sees them consistent."""
 
 
 def hold_file(path: Path) -> FileLocks:
-    """The locks of this process on a database that a store has just opened."""
+    """Return this process's locks on a database that SQLite has just opened, creating them for the first store.
+
+    The caller must end its use with `FileLocks.released`.
+    """
     notice_fork()
     with _opening:
-        for file in [file for file, locks in _held.items() if locks.is_unused]:
-            _held.pop(file).close()
-        real = os.path.realpath(path)
-        file = identity_of(real)
-        if file not in _held:
-            _held[file] = WindowsLocks(real) if is_windows() else PosixLocks(real)
-        _held[file].share()
-        return _held[file]
+        # Close the locks that had to outlast their stores because the program still had a connection of its own.
+        for identity in [identity for identity, locks in _held.items() if locks.is_unused]:
+            _held.pop(identity).close()
+        real_path = os.path.realpath(path)
+        identity = identity_of(real_path)
+        if identity not in _held:
+            _held[identity] = WindowsLocks(real_path) if is_windows() else PosixLocks(real_path)
+        _held[identity].share()
+        return _held[identity]
 
 
 def is_held(path: str) -> bool:
-    """Whether a store of this process has a file open, under whatever name."""
+    """Return whether this process holds locks on the file at a path, even if it was opened under another name."""
     return identity_of(path) in _held
 
 
 def _connections_to(path: str) -> int:
-    found = 0
+    """Return how many apsw connections of this process have the file open. Those that are busy are not counted."""
+    count = 0
     for connection in apsw.connections():
         with contextlib.suppress(apsw.ThreadingViolationError):  # busy in another thread, where it locks again
-            found += connection.filename == path
-    return found
+            count += connection.filename == path
+    return count
 
 
 def _forget_after_fork() -> None:

@@ -1,4 +1,9 @@
-"""A read-only connection to SQLite, and its queries."""
+"""`SqliteReader`: the `Reader` on a read-only SQLite connection.
+
+The store has one reader for the event loop, and opens more for the threads of the reader pool. Each read holds the
+process's read lock (`FileLocks.reading`), because SQLite's own locks can be lost, and raises SQLite's errors as
+`StoreError`.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +24,14 @@ from osprotocol.errors import CorruptDatabaseError
 
 
 class SqliteReader(Reader):
-    """Runs queries, each against the current state of the database. Used by one thread at a time.
+    """Runs queries on one connection. Only one thread may use it at a time.
+
+    Each query sees the latest commit, unless it is inside `snapshot`.
 
     Args:
-        path: the file, for errors.
+        path: the database file, for error messages.
         reader: the connection.
-        locks: of this process on the file; None if no other process uses it.
+        locks: this process's locks on the file; None if no other process uses it.
         check: called before each query; raises if it is already known that the query cannot succeed.
     """
 
@@ -42,33 +49,33 @@ class SqliteReader(Reader):
 
     @contextlib.contextmanager
     def reading(self) -> Iterator[apsw.Connection]:
-        """Yield the connection, and keep what it reads from being overwritten meanwhile."""
+        """Yield the connection, with the read lock held and SQLite's errors translated."""
         self._check()
         with translated(self.path), self._reads():
             yield self.reader
 
     @contextlib.contextmanager
     def snapshot(self) -> Iterator[None]:
-        with self.reading() as reader:
-            reader.execute("BEGIN")
+        with self.reading() as connection:
+            connection.execute("BEGIN")
             try:
                 yield
             finally:
-                if reader.in_transaction:  # some errors end it
-                    reader.execute("ROLLBACK")
+                if connection.in_transaction:  # SQLite rolls back by itself after some errors
+                    connection.execute("ROLLBACK")
 
     def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
         """Return the rows of a named query, or of SQL that a list view built."""
         self._check()
-        with translated(self.path), self._reads():  # as `reading`, in six fewer calls
+        with translated(self.path), self._reads():  # `reading`, inlined to save six calls
             try:
                 return self.reader.execute(QUERIES.get(query, query), tuple(arguments)).fetchall()
             except UnicodeEncodeError:
                 return []  # no row can contain a lone surrogate
 
     def each(self, query: str) -> Iterator[tuple[Any, ...]]:
-        with self.reading() as reader:
-            yield from reader.execute(QUERIES[query])
+        with self.reading() as connection:
+            yield from connection.execute(QUERIES[query])
 
     def rows_for_display(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
         """Like `rows`, for display: invalid text gets replacement characters, so that the rest stays readable."""
@@ -77,21 +84,25 @@ class SqliteReader(Reader):
         except CorruptDatabaseError as error:
             if not isinstance(error.__cause__, UnicodeDecodeError):
                 raise
+        # Run the query again with each text column cast to bytes, and decode those leniently.
         sql = QUERIES.get(query, query)
-        with self.reading() as reader:
+        with self.reading() as connection:
             from apsw.ext import query_info  # slow to import, and only needed for damaged text
 
-            names = [f"c{number}" for number, _ in enumerate(query_info(reader, sql).description)]
-            raw = ", ".join(f"iif(typeof({name}) = 'text', CAST({name} AS BLOB), {name})" for name in names)
+            names = [f"c{number}" for number, _ in enumerate(query_info(connection, sql).description)]
+            raw_columns = ", ".join(f"iif(typeof({name}) = 'text', CAST({name} AS BLOB), {name})" for name in names)
             # Only names generated here are interpolated into one of our own queries.
-            found = reader.execute(f"WITH found ({', '.join(names)}) AS ({sql}) SELECT {raw} FROM found", arguments)  # noqa: S608
+            raw_rows = connection.execute(
+                f"WITH found ({', '.join(names)}) AS ({sql}) SELECT {raw_columns} FROM found", arguments
+            )  # noqa: S608
             return [
-                tuple(one.decode("utf-8", "replace") if isinstance(one, bytes) else one for one in row) for row in found
+                tuple(cell.decode("utf-8", "replace") if isinstance(cell, bytes) else cell for cell in row)
+                for row in raw_rows
             ]
 
 
 def load_run(connection: apsw.Connection, key: int) -> RunState | None:
-    """Return the run with that key, with its open requests."""
+    """Return the run with that key, including its open requests; None if there is no such run."""
     row = connection.execute(QUERIES["load_run"], (key,)).fetchone()
     state = None if row is None else run_of_row(row)
     if state is None or not state.open_requests:
