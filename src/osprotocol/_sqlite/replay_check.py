@@ -1,7 +1,8 @@
-"""The replay check: replays unfinished runs with the code of this process, up to their first new operation.
+"""The replay check of `osp check`: would the unfinished runs continue with the code of this process?
 
-It has no effects: no step is executed, nothing is written, no callback is called. Code between the steps runs, as it
-does in every replay.
+Each run is replayed up to its first new operation, on a temporary copy of the database. So edits that break runs are
+found before they are deployed. The check has no effects: no step is executed, nothing is written, no callback is
+called. Code between the steps runs, as it does in every replay.
 """
 
 from __future__ import annotations
@@ -36,11 +37,14 @@ class ReplayResult:
     """The result of the replay check for one run.
 
     Attributes:
-        problem: why it would stop or fail; None if it would continue.
-        difference: where code and journal disagree, if that is the problem.
-        replaces_request: it would withdraw an open request and open a different one.
-        differences: one for each edit that it meets, also behind the first.
-        stops_if_killed: it was executing, and may stop if its worker is dead, which a copy does not show.
+        run_id: the run's id.
+        workflow: the name of its workflow.
+        problem: why the run would stop or fail; None if it would continue.
+        difference: where the code and the journal disagree, if that is the problem.
+        replaces_request: whether the run would withdraw an open request and open a different one.
+        differences: one difference for each distinct edit that the replay meets, including those after the first.
+        stops_if_killed: whether the run was executing, and would continue after a clean shutdown but may stop after a
+            crash of its worker. The copy does not show whether that worker is alive.
     """
 
     run_id: str
@@ -53,39 +57,47 @@ class ReplayResult:
 
 
 async def check_replays(database: Path, workflow: str | None) -> AsyncIterator[ReplayResult]:
-    """Replay every unfinished run of a database, or those of one workflow, with the workflows of this process.
+    """Replay the unfinished runs of a database with the workflows of this process, and yield a result for each.
 
     Args:
         database: the file, which may be in use. It is copied, and never changed.
-        workflow: the name of one; None means all.
+        workflow: the name of the only workflow to check; None means all.
     """
     with tempfile.TemporaryDirectory(prefix="osp-check-") as folder:
         copy = Path(folder) / "runs.db"
         await asyncio.to_thread(_copy, database, copy)
         engine = EmbeddedEngine(copy, backend=SqliteBackend(), durability="off")
         try:
-            last = 0
-            while found := engine.store.loop_reader.rows("unfinished_runs", (last, workflow, limits.PAGE_SIZE)):
-                for last, run_id, name in found:
+            last_key = 0
+            while page := engine.store.loop_reader.rows("unfinished_runs", (last_key, workflow, limits.PAGE_SIZE)):
+                # The loop variable `last_key` is also the cursor for the next page.
+                for last_key, run_id, workflow_name in page:
                     try:
-                        state = engine.store.loop_reader.load(last)
+                        state = engine.store.loop_reader.load(last_key)
                         assert state is not None, "nobody else has the copy"
                         yield await _check_run(engine.worker, state)
                     except OSProtocolError as error:  # this run is damaged; the others are still checked
-                        yield ReplayResult(run_id, name, str(error))
+                        yield ReplayResult(run_id, workflow_name, str(error))
         finally:
             await engine.close()
 
 
 def _copy(database: Path, copy: Path) -> None:
-    with translated(database), contextlib.closing(apsw.Connection(str(copy))) as writing:
-        copy_into(writing, database)
-        # A temporary file needs neither a copy before its upgrade nor warnings.
-        migrate(writing, copy)
-        writing.execute("DROP TABLE IF EXISTS replica")
+    """Copy the database to a temporary file, and bring the copy to the current schema."""
+    with translated(database), contextlib.closing(apsw.Connection(str(copy))) as destination:
+        copy_into(destination, database)
+        # Prepare the file here, or the store would back it up before the upgrade, and warn about the upgrade and about
+        # the ``replica`` table of the former Restate engine.
+        migrate(destination, copy)
+        destination.execute("DROP TABLE IF EXISTS replica")
 
 
 async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
+    """Replay the current chapter of one run, and return what would happen to the run.
+
+    A run that was executing and passes is replayed a second time, as if its worker had crashed. After a crash, a step
+    may have begun without leaving a record, so fewer edits are safe.
+    """
     workflow = known_workflows().get(state.workflow)
     if workflow is None:
         advice = f"if you renamed the function, write @workflow(name={state.workflow!r}) or @task(name=...)"
@@ -93,13 +105,23 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
     rows = worker.store.loop_reader.rows("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))
     events = [event_in_journal_row(row) for row in rows]
     with contextlib.redirect_stdout(sys.stderr):  # keep what the code prints out of the command's output
-        run = killed = await check_replay(worker, workflow, state, events)
-        if state.executing and run.problem is None:
-            death = events[-1]._replace(type="run.recovered", at=worker.clock.now(), value='{"deaths":1}')
-            killed = await check_replay(worker, workflow, state, [*events, death])
-    # A rehearsal does not get past a wait whose end the journal lacks.
-    is_unseen = any(crash.ended and not crash.is_excused(workflow) for crash in killed.crashes)
-    stops_if_killed = run.problem is None and (is_unseen or bool(killed.differences))
-    asks_anew = any(run.history.recorded[position].kind == "request" for position in run.matcher.replaced)
-    edits = tuple({one.edit or one.remedy: one for one in run.differences}.values())
-    return ReplayResult(state.id, state.workflow, run.problem, run.difference, asks_anew, edits, stops_if_killed)
+        replay = crash_replay = await check_replay(worker, workflow, state, events)
+        if state.executing and replay.problem is None:
+            crash_event = events[-1]._replace(type="run.recovered", at=worker.clock.now(), value='{"deaths":1}')
+            crash_replay = await check_replay(worker, workflow, state, [*events, crash_event])
+    # A replay check cannot get past a wait whose end is not in the journal, so it misses a stop behind that wait.
+    has_unchecked_crash = any(crash.ended and not crash.is_excused(workflow) for crash in crash_replay.crashes)
+    stops_if_killed = replay.problem is None and (has_unchecked_crash or bool(crash_replay.differences))
+    replaces_request = any(replay.history.recorded[position].kind == "request" for position in replay.matcher.replaced)
+    distinct_differences = tuple(
+        {difference.edit or difference.remedy: difference for difference in replay.differences}.values()
+    )
+    return ReplayResult(
+        state.id,
+        state.workflow,
+        replay.problem,
+        replay.difference,
+        replaces_request,
+        distinct_differences,
+        stops_if_killed,
+    )

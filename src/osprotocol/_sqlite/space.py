@@ -1,4 +1,9 @@
-"""Gives the free pages of a file back to the file system, while other processes work on it."""
+"""Shrinks a SQLite file after a prune, while other processes continue to use it.
+
+Deleting rows only puts their pages on SQLite's free list, and the file keeps its size. A full ``VACUUM`` would block
+all commits until it ends. So the pages are released with incremental vacuum, a limited number in each commit. A file of
+an earlier release lacks that mode, and is rewritten once to turn it on.
+"""
 
 from __future__ import annotations
 
@@ -13,15 +18,23 @@ from osprotocol._sqlite.database import BUSY_MS, set_busy_timeout
 
 _PAGES_AT_ONCE = 2_000
 _INCREMENTAL = 2
+"""The value of ``PRAGMA auto_vacuum`` in a file that supports incremental vacuum."""
 _REWRITTEN_BESIDE_WORKERS_BYTES = 64 * 2**20
-"""Rewriting a file blocks all commits. This much takes about a second, and they wait for `BUSY_MS`."""
+"""The most data that is rewritten while workers are alive.
+
+A rewrite blocks all commits. This much takes about a second, well within the `BUSY_MS` that they wait.
+"""
 _CHECKPOINT_PATIENCE_MS = 100
 
 _log = logging.getLogger("osprotocol")
 
 
 def free_some(connection: apsw.Connection, path: Path, has_workers: Callable[[], bool]) -> bool:
-    """Take some free pages out of the file, in a commit of their own. Returns whether more are left."""
+    """Release one batch of free pages, in a commit of its own. Return whether more are left.
+
+    The caller holds the write lock. `has_workers` returns whether any worker of the database is alive, and `path` is
+    for a warning.
+    """
     if not connection.pragma("freelist_count"):
         return False
     if connection.pragma("auto_vacuum") != _INCREMENTAL:
@@ -35,13 +48,17 @@ def free_some(connection: apsw.Connection, path: Path, has_workers: Callable[[],
 
 
 def _rewrite(connection: apsw.Connection, path: Path, has_workers: Callable[[], bool]) -> None:
-    """A file of an earlier release cannot move its pages. If a quarter of it is free, make it one that can."""
-    pages, free = connection.pragma("page_count"), connection.pragma("freelist_count")
-    if 4 * free < pages:
+    """Rewrite a file of an earlier release with ``VACUUM``, which shrinks it and turns on incremental vacuum.
+
+    Do nothing if less than a quarter of the file is free, and only warn if the rewrite would block workers too long.
+    """
+    pages, free_pages = connection.pragma("page_count"), connection.pragma("freelist_count")
+    if 4 * free_pages < pages:
         return
-    if (pages - free) * connection.pragma("page_size") > _REWRITTEN_BESIDE_WORKERS_BYTES and has_workers():
+    if (pages - free_pages) * connection.pragma("page_size") > _REWRITTEN_BESIDE_WORKERS_BYTES and has_workers():
         _log.warning("%s: keeps its size, and new runs reuse the space; to shrink it, prune once without workers", path)
         return
+    # VACUUM builds a temporary copy of the whole database, which must not be kept in memory.
     connection.execute("PRAGMA temp_store = FILE; PRAGMA auto_vacuum = INCREMENTAL")
     try:
         connection.execute("VACUUM")

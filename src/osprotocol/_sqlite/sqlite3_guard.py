@@ -1,7 +1,8 @@
-"""Keeps Python's `sqlite3` from opening the databases that this process has open.
+"""Keeps Python's `sqlite3` module from opening a database that a store of this process has open.
 
-It is a second SQLite library in the same process. File locks belong to the process, so neither library excludes the
-other: both would write at once, and one would overwrite what the other reads. apsw shares our SQLite, and is safe.
+The store uses apsw, which brings its own copy of SQLite, so `sqlite3` is a second SQLite library in the same process.
+File locks belong to the process, so neither library excludes the other: both would write at once, and one would
+overwrite what the other reads. A program can safely open the file with apsw instead.
 """
 
 from __future__ import annotations
@@ -19,11 +20,15 @@ from osprotocol.errors import SecondLibraryError
 
 @cache
 def install_sqlite3_guard() -> None:
-    """Make `sqlite3.connect` reject the databases that this process has open, from now on."""
+    """Make `sqlite3.connect` raise `SecondLibraryError` for any database that a store of this process has open.
+
+    Repeated calls do nothing.
+    """
     sys.addaudithook(_on_event)  # permanent: an audit hook cannot be removed
 
 
 def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
+    """Reject a `sqlite3.connect` to an open database. Python calls this for every audit event, so it must be fast."""
     if event == "sqlite3.connect":
         name = os.fsdecode(arguments[0])
         if name.startswith("file:"):

@@ -1,6 +1,12 @@
-"""The store: groups of operations become one commit, and what a failed commit did is read back.
+"""The `Store` on a SQLite file: commits batches of operations, and follows the commits of other processes.
 
-One writing connection, used by one thread at a time; one reading connection for questions from outside.
+There is one write connection, which one thread uses at a time under `lock`, one read connection for the event loop, and
+one for each concurrent read on a thread. Processes take turns writing: the *turn* is the write lock of `FileLocks`,
+taken before SQLite's own.
+
+Each transaction first reads what other processes have committed, so it decides on exact state and never conflicts.
+``PRAGMA data_version`` shows whether there is anything new, and the journal rows above the last known id show what. A
+commit that raises may still have reached the disk, so the store reads it back before it reports a failure.
 """
 
 from __future__ import annotations
@@ -65,20 +71,27 @@ from osprotocol.errors import (
 )
 
 _LOOK_UP_AFTER = 100_000
-"""Instructions of SQLite's machine, a few milliseconds, after which it is asked whether the answer is still wanted."""
+"""How many SQLite instructions, a few milliseconds' worth, a query runs between checks that it is still awaited."""
 _CATCH_UP_AFTER_US = 50_000
-"""What others can commit in this time is little enough to be read under the write lock."""
+"""If others' commits were last read longer ago than this, they are read before the write lock is taken.
+
+What others can commit in a shorter time is little enough to read under the lock.
+"""
 _CATCH_UP_ROUNDS = 3
-"""Others commit while it reads, and may be quicker."""
+"""The most reads before the write lock is taken. Others keep committing meanwhile, and may be faster."""
 _BEHIND_US, _FEW_EVENTS = 1_000_000, 100
 """A client is behind if it has left more than so many events unread for longer than this."""
 _TOMBSTONE = 0
-"""The run of the event that tells of deletions."""
+"""The run key of the journal event that records a deletion of runs. No real run has this key."""
 _log = logging.getLogger("osprotocol")
 
 
 class PendingStarts(Protocol):
-    """Holds the starts in callers' transactions for a test client. `Store` describes the methods."""
+    """Holds the starts that a test makes in a caller's transaction, until that transaction commits.
+
+    SQLite cannot store a run in an application's transaction, so a test client emulates it. The `Store` protocol in
+    `_store/interface.py` describes the methods.
+    """
 
     async def join_within(self, connection: object, start: Start, quota: Quota) -> tuple[int, str] | None: ...
 
@@ -88,13 +101,30 @@ class PendingStarts(Protocol):
 
 
 class Store:
-    """The database of one process.
+    """One process's handle on a SQLite database. The protocol in `_store/interface.py` describes the public members.
 
     Args:
-        path: the file; made when it is not there.
+        path: the database file, which is created or upgraded if necessary.
+        clock: the source of each transaction's time.
         durability: ``full`` (default), ``normal`` or, for tests, ``off``.
-        vfs: name of an apsw VFS to put under it, for tests.
-        hold: gives this process's locks on the file; a simulation has its own.
+        vfs: the name of an apsw virtual file system, for tests.
+        hold: returns this process's locks on the file; a simulation supplies its own.
+
+    Attributes:
+        pending_starts: set by a test client; None otherwise.
+        ids: the highest row ids that this store has seen.
+        readings: the readers from `open_reader`, which are closed with the store.
+        _writer: the write connection; None after a failure, until it is reopened.
+        _data_version: SQLite's ``data_version`` at the last read of others' commits; -1 forces the next read.
+        _looked_at: when others' commits were last checked for.
+        _was_interested: whether anything in this process depended on changes at that time.
+        _synchronous: the durability that the write connection is currently set to.
+        _opened: whether `ids` has been read once. The commits before that are not reported as changes.
+        _has_turn: whether this store holds the write lock.
+        _is_lost: whether the last check found one of the database's files deleted or replaced.
+        _undelivered: changes that were read or committed, but not yet handed to the event loop.
+        _files: the identity of the database, its log and its shared-memory file when they were opened, by path.
+        _folder: the identity and modification time of their folder at the last check.
     """
 
     dialect = DIALECT
@@ -164,10 +194,11 @@ class Store:
     # ------------------------------------------------------------------ opening
 
     def _connect(self) -> apsw.Connection:
-        """Every connection for writing comes from here, so tests can change its settings."""
+        """Open a write connection. All of them come from here, so that tests can change their settings."""
         return open_connection(self.path, self._durability, vfs=self._vfs)
 
     def _open(self) -> apsw.Connection:
+        """Open a new write connection after a failure, and reset what was cached about the old one."""
         connection = self._connect()
         with translated(self.path), closed_on_error(connection):
             migrate(connection, self.path)
@@ -180,31 +211,36 @@ class Store:
         return self.locks
 
     def check_usable(self) -> None:
-        """Refuse a closed store, and one that a fork inherited.
+        """Check that the store can be used in this process.
 
         Raises:
-            EngineClosedError, ForkedProcessError: it is one of those.
+            EngineClosedError: the store is closed.
+            ForkedProcessError: the store was inherited through a fork.
         """
         self._process.check()
         if self._closed:
             raise EngineClosedError()
 
     def check_file(self, *, closely: bool = True) -> None:
-        """Refuse files that were removed or replaced: what is written into them is lost with the process.
+        """Check that the database's files were not deleted or replaced. Commits to such a file vanish with the process.
 
         Args:
-            closely: also when nothing seems to have happened in their folder, whose time has the grain of its clock.
+            closely: check the files even if their folder's modification time is unchanged. Skipping that is cheaper,
+                but can miss a change within the resolution of that timestamp.
 
         Raises:
-            StoreError: the database, its log or its shared memory was; the log tells it once.
+            StoreError: the database, its log or its shared-memory file was deleted or replaced. This is also logged
+                once.
         """
         folder = self._look_at_folder()
         if folder == self._folder and not closely and not self._is_lost:
             return
         self._folder = folder
-        lost = [name for name, file in self._find_files().items() if file != self._files[name]]
-        if lost:
-            error = StoreError(lost[0], "was deleted or replaced while this process had it open; restart the process")
+        lost_paths = [name for name, identity in self._find_files().items() if identity != self._files[name]]
+        if lost_paths:
+            error = StoreError(
+                lost_paths[0], "was deleted or replaced while this process had it open; restart the process"
+            )
             if not self._is_lost:
                 self._is_lost = True
                 _log.error("%s", error)
@@ -212,47 +248,50 @@ class Store:
         self._is_lost = False
 
     def _find_files(self) -> dict[str, tuple[int, int] | None]:
+        """Return the current identity of the database, its log and its shared-memory file, by path."""
         names = (str(self.path), f"{self.locks.path}-wal", f"{self.locks.path}-shm")
         return {name: identity_of(name) for name in names}
 
     def _look_at_folder(self) -> tuple[int, int, int] | None:
+        """Return the device, inode and modification time of the database's folder; None if they cannot be read."""
         try:
-            found = os.stat(self._folder_path)
+            stat = os.stat(self._folder_path)
         except OSError:
             return None
-        return found.st_dev, found.st_ino, found.st_mtime_ns
+        return stat.st_dev, stat.st_ino, stat.st_mtime_ns
 
     def set_close_timeout(self, seconds: float) -> None:
-        """Nothing to do: no wait for a file is long."""
+        """Do nothing, because every wait for the file is already short."""
 
     def close(self) -> None:
-        """Close all connections; what was committed stays."""
+        """Close all connections. Do nothing in a forked child, where they belong to the parent."""
         with self.lock:
             if self._closed or not self._process.is_here:
                 return
             self._closed = True
             self._end_turn()
+            # SQLite checkpoints and deletes the log when the last connection closes, which our locks would prevent.
             last = self._writer or self.loop_reader.reader
             for connection in (self.loop_reader.reader, *(reader.reader for reader in self.readings)):
                 if connection is not last:
                     give_up(connection)
             with self.locks.released():
-                give_up(last)  # a log that could not be copied into the file is read again
+                give_up(last)  # if the checkpoint fails, the log stays and the next open recovers it
             self._writer = None
 
     # ------------------------------------------------------------------ writing
 
     def commit(self, operations: list[Operation]) -> CommitBatch:
-        """Run every operation in one transaction and commit; the caller holds `lock`.
+        """Run all operations in one transaction, and commit it. The caller holds `lock`.
 
-        An operation that is refused has its `error`, the others go through. When the database fails, every operation
-        has the error, unless the commit turns out to have happened. A group that meets damage in the file becomes
-        several commits, so that the damage keeps nobody else from going on.
+        A rejected operation gets its `error`, and the others are committed. If the database fails, every operation gets
+        the error, unless the commit turns out to have succeeded. A batch that meets damage in the file is split into
+        several commits, so that the damage fails only the operations that touch it.
         """
-        group = CommitBatch(operations)
-        if isinstance(self._try(group), CorruptDatabaseError):
-            group.split(self)
-        return group
+        batch = CommitBatch(operations)
+        if isinstance(self._try(batch), CorruptDatabaseError):
+            batch.split(self)
+        return batch
 
     @property
     def is_contended(self) -> bool:
@@ -260,29 +299,32 @@ class Store:
         return self.locks.is_contended
 
     def commit_alone(self, operation: Operation) -> None:
-        """Commit one operation past the event loop, which gets the changes in order with its next poll or commit."""
+        """Commit one operation on the calling thread, bypassing the event loop.
+
+        The loop receives the changes, in order, with its next poll or commit.
+        """
         with self.lock:
-            group = self.commit([operation])
+            batch = self.commit([operation])
             if self.change_filter.is_interested():
-                merge_changes(self._undelivered, group.external_changes)
-                merge_changes(self._undelivered, group.changes)
+                merge_changes(self._undelivered, batch.external_changes)
+                merge_changes(self._undelivered, batch.changes)
 
     def wait_until_sending(self, start_commit: Callable[[], None], timeout_s: float) -> None:
         """Start the commit without waiting: there is no server to send it to."""
         start_commit()
 
-    def _try(self, group: CommitBatch) -> OSProtocolError | None:
-        """One transaction with the whole group; gives what kept it from being committed."""
-        operations = group.operations
+    def _try(self, batch: CommitBatch) -> OSProtocolError | None:
+        """Run the batch in one transaction, and record the outcome in `batch`. Return the error, or None on success."""
+        operations = batch.operations
         transaction: SqliteTransaction | None = None
-        last_seen = self.ids.journal
+        last_delivered_id = self.ids.journal
         try:
             connection = self._connected()
             self._catch_up(connection)
-            last_seen = self.ids.journal
+            last_delivered_id = self.ids.journal
             self._begin(connection, operations)
-            group.external_changes = self._notice(connection)
-            last_seen = self.ids.journal
+            batch.external_changes = self._notice(connection)
+            last_delivered_id = self.ids.journal
             transaction = SqliteTransaction(connection, self.ids, self.owned, self.clock.now())
             for operation in operations:
                 transaction.run(operation)
@@ -291,17 +333,19 @@ class Store:
             if transaction.has_rows():
                 transaction.write()
             connection.execute("COMMIT")
-        except Exception as error:  # noqa: BLE001 - whatever fails fails this group, never the thread that commits
+        except Exception as error:  # noqa: BLE001 - any error must fail only this batch, not the committing thread
             failure = failure_of(error, self.path)
             if not self._read_back(transaction):
+                # The stored states are uncertain, so drop the cached ones. Also move the journal position back, so that
+                # whatever did reach the file is read as another process's commit.
                 self.owned.clear()
-                self.ids.journal = min(self.ids.journal, last_seen)
-                return group.fail(transaction, failure, error)
+                self.ids.journal = min(self.ids.journal, last_delivered_id)
+                return batch.fail(transaction, failure, error)
         finally:
             self._end_turn()
         assert transaction is not None
         self.locks.signal_commit()
-        group.complete(transaction, self)
+        batch.complete(transaction, self)
         return None
 
     async def join_within(self, connection: object, start: Start, quota: Quota) -> tuple[int, str] | None:
@@ -313,7 +357,7 @@ class Store:
         await self._require_pending_starts().add_starters_within(connection, key, names)
 
     async def start_within(self, connection: object, start: Start) -> tuple[RunState, bool]:
-        """Hold a start until the caller commits: nobody else's transaction can be in this file.
+        """Hold a start until the caller commits, because the caller's transaction cannot write to this file.
 
         Raises:
             InvalidOptionError: this is not the store of a test client.
@@ -327,9 +371,10 @@ class Store:
         return self.pending_starts
 
     def begin_at_once(self, operations: list[Operation]) -> bool:
-        """Begin the transaction of the commit that follows; False if another process writes, so that it would wait.
+        """Begin the transaction of the next `commit`, waiting only briefly. The caller holds `lock`.
 
-        The caller holds `lock`.
+        Return False if another process is writing, so that the caller can commit on a thread instead of blocking the
+        event loop.
         """
         try:
             connection = self._connected()
@@ -344,20 +389,22 @@ class Store:
             self._end_turn()
             return False
         except (apsw.Error, OSProtocolError):
-            pass  # the commit meets it too, and says so
+            pass  # `commit` will meet the same error, and report it
         return True
 
     def _begin(self, connection: apsw.Connection, operations: list[Operation]) -> None:
+        """Take the write lock and begin a transaction, unless `begin_at_once` has already done so."""
         if not connection.in_transaction:
             self._take_turn(BUSY_MS)
             self._set_synchronous(connection, any(operation.force_sync for operation in operations))
             connection.execute("BEGIN IMMEDIATE")
 
-    def _take_turn(self, patience_ms: int) -> None:
+    def _take_turn(self, timeout_ms: int) -> None:
+        """Take the write lock unless this store already holds it. Raise `apsw.BusyError` after the timeout."""
         if not self._has_turn:
-            self._has_turn = self.locks.begin_writing(patience_ms / 1_000)
+            self._has_turn = self.locks.begin_writing(timeout_ms / 1_000)
             if not self._has_turn:
-                raise apsw.BusyError(f"another process has locked it for {patience_ms} ms")
+                raise apsw.BusyError(f"another process has locked it for {timeout_ms} ms")
 
     def _end_turn(self) -> None:
         if self._has_turn:
@@ -365,8 +412,9 @@ class Store:
             self.locks.end_writing()
 
     def _connected(self) -> apsw.Connection:
+        """Return the write connection, after checking the store and its files. Reopen it if a failure has closed it."""
         if self._writer is not None and self._writer.in_transaction:
-            return self._writer  # it was looked at when the transaction began
+            return self._writer  # the checks were made when the transaction began
         self.check_usable()
         self.check_file(closely=False)
         if self._writer is None:
@@ -380,11 +428,17 @@ class Store:
             self._synchronous = wanted
 
     def _read_back(self, transaction: SqliteTransaction | None) -> bool:
-        """Whether the transaction is in the database although it raised. The connection is opened anew."""
+        """Discard the write connection after an error, and return whether the transaction was committed all the same.
+
+        The check uses a new connection. If it cannot be made, or `transaction` is None because the error came earlier,
+        the result is False.
+        """
+        # Keep the connection if a file was deleted or replaced. It may be the last one that has the log open, and it
+        # copies the log into the database when it is closed.
         if self._writer is not None and self._is_lost and not self._writer.in_transaction:
-            return False  # it may be the last that has the log open, and puts it into the file at its end
+            return False
         if self._writer is not None:
-            with contextlib.suppress(apsw.Error):  # the connection is given up in any case
+            with contextlib.suppress(apsw.Error):  # the connection is closed in any case
                 if self._writer.in_transaction:
                     self._writer.execute("ROLLBACK")
             give_up(self._writer)
@@ -398,7 +452,7 @@ class Store:
             return False
 
     def _notice(self, connection: apsw.Connection) -> dict[int, Change]:
-        """The changes that the event loop has yet to see."""
+        """Read others' new commits, and return all changes that the event loop has not yet received, by run key."""
         changes = self._read_external(connection)
         if self._undelivered:
             merge_changes(self._undelivered, changes)
@@ -406,7 +460,7 @@ class Store:
         return changes
 
     def _catch_up(self, connection: apsw.Connection) -> None:
-        """Read the backlog of a rest before taking the write lock, so that no other writer waits for that."""
+        """After an idle period, read others' commits before taking the write lock, so that no writer waits for that."""
         for _ in range(_CATCH_UP_ROUNDS):
             if self._has_turn or abs(self.clock.now() - self._looked_at) <= _CATCH_UP_AFTER_US:
                 return
@@ -414,16 +468,19 @@ class Store:
                 merge_changes(self._undelivered, self._read_external(connection))
 
     def _read_external(self, connection: apsw.Connection) -> dict[int, Change]:
-        """What other processes committed since we looked last; states that they changed are loaded again."""
+        """Return the relevant changes that other processes have committed since the last call, by run key.
+
+        This also advances `ids`, and refreshes the cached states of the runs that this worker owns.
+        """
         now, is_interested = self.clock.now(), self.change_filter.is_interested()
         version = connection.execute("PRAGMA data_version").get
         changes: dict[int, Change] = {}
         if version != self._data_version:
-            # One snapshot: a commit between two of the reads would be delivered in part, or twice.
+            # Read in one snapshot: a commit between two of the reads would be delivered in part, or twice.
             with contextlib.nullcontext() if connection.in_transaction else connection:
                 last_event, last_run, last_request, last_log = connection.execute(QUERIES["last_ids"]).get
                 changes = self._changed_since(connection, self.ids.journal, last_event) if self._opened else {}
-            # Only now: what could not be read is looked for again.
+            # Advance only after the reads have succeeded, so that the next call repeats a failed one.
             self.ids.journal, self.ids.run = last_event, last_run
             self.ids.request, self.ids.log = last_request, last_log
             self._data_version = version
@@ -433,20 +490,25 @@ class Store:
         return changes
 
     def _is_keeping_up(self, connection: apsw.Connection, since: int, backlog: int) -> bool:
-        """Return whether a client follows all commits: something here depends on them, and it is not behind."""
+        """Return whether this client follows all commits: something here depends on them, and it is not behind.
+
+        `since` is the last journal id that was read, and `backlog` the number of events after it.
+        """
         if not self.change_filter.is_interested():
             return False
         if backlog <= _FEW_EVENTS:
             return True
-        first_at: int = connection.execute(QUERIES["first_instant_since"], (since,)).get
-        unread_us = self.clock.now() - max(first_at, self._looked_at)
+        oldest_unread_at: int = connection.execute(QUERIES["first_instant_since"], (since,)).get
+        unread_us = self.clock.now() - max(oldest_unread_at, self._looked_at)
         return self._was_interested and unread_us <= _BEHIND_US
 
     def _runs_since(self, connection: apsw.Connection, since: int, backlog: int) -> tuple[set[int], set[int]]:
-        """Return the runs that were seen to have changed in the last events, and those of them that matter here.
+        """Return the keys of the runs found changed after journal id `since`, and the subset that matters here.
 
-        After a rest, a client reads only the runs that it watches, so the length of the rest does not matter. It
-        leaves the callbacks that workflows declare to the workers, and to the clients that were keeping up.
+        `backlog` is the number of new events. If that exceeds the number of runs that a client watches, it queries only
+        those runs, so the cost does not grow with the time that it was idle. A client that is behind also leaves the
+        callbacks that workflows declare to the workers, and to the clients that are keeping up. The first set includes
+        `_TOMBSTONE` if runs were deleted.
         """
 
         def keys(query: str, *arguments: str) -> set[Any]:
@@ -454,49 +516,53 @@ class Store:
 
         watched = self.change_filter.watched_runs()
         if watched is None or backlog <= len(watched.keys) + len(watched.ids):
-            touched = keys("runs_since")
-            wanted = self.change_filter.watched_among(touched, is_served=False)
+            changed = keys("runs_since")
+            relevant = self.change_filter.watched_among(changed, is_served=False)
         else:
-            touched = keys("watched_runs_since", encode([_TOMBSTONE, *watched.keys]), encode(watched.ids))
-            wanted = touched - {_TOMBSTONE}
+            changed = keys("watched_runs_since", encode([_TOMBSTONE, *watched.keys]), encode(watched.ids))
+            relevant = changed - {_TOMBSTONE}
         statuses = self.change_filter.statuses_with_callbacks()
         if statuses and (watched is None or self._is_keeping_up(connection, since, backlog)):
-            wanted = wanted | keys("runs_with_status_since", encode([status.value for status in statuses]))
-        return touched | wanted, wanted
+            relevant = relevant | keys("runs_with_status_since", encode([status.value for status in statuses]))
+        return changed | relevant, relevant
 
     def _changed_since(self, connection: apsw.Connection, since: int, newest: int) -> dict[int, Change]:
-        touched, wanted = self._runs_since(connection, since, backlog=newest - since)
+        """Return the new state and events of each relevant run that has changed after journal id `since`.
+
+        `newest` is the highest journal id. This also updates `counters`, `pending_work` and `owned`.
+        """
+        changed, relevant = self._runs_since(connection, since, backlog=newest - since)
         self.counters.count_external_commit()
-        if _TOMBSTONE in touched:
+        if _TOMBSTONE in changed:
             self.counters.count_deletion()
-            # The events by which we would notice the end of a deleted run are gone too.
-            touched |= {key for key in self.owned if not connection.execute(QUERIES["load_run"], (key,)).fetchall()}
-        mine = wanted | self.owned.among(touched)
-        if self.owned.worker_key is not None:  # a worker looks for all that is ready or due when it joins
-            ready, run_due_at, limit_due_at = connection.execute(QUERIES["left_to_do"], (encode(list(touched)),)).get
+            # The events that would show the end of a deleted run are gone too, so check that each owned run exists.
+            changed |= {key for key in self.owned if not connection.execute(QUERIES["load_run"], (key,)).fetchall()}
+        keys_to_load = relevant | self.owned.among(changed)
+        if self.owned.worker_key is not None:  # until it joins, a worker needs no hints: it searches then
+            ready, run_due_at, limit_due_at = connection.execute(QUERIES["left_to_do"], (encode(list(changed)),)).get
             self.pending_work.add_ready(ready)  # without a prediction: a search costs no round trip here
             self.pending_work.add_timer(run_due_at)
             self.pending_work.add_timer(limit_due_at)
         changes = {}
-        for key in sorted(mine):
+        for key in sorted(keys_to_load):
             try:
                 rows = connection.execute(QUERIES["events_of_run_since"], (key, since))
-                happened = [event_of_row(tuple(columns)) for columns in rows]
+                events = [event_of_row(tuple(columns)) for columns in rows]
                 state = load_run(connection, key)
-            except (CorruptDatabaseError, UnicodeDecodeError) as error:  # every commit begins with this look
+            except (CorruptDatabaseError, UnicodeDecodeError) as error:  # raising would fail every commit
                 self._errors.report(f"cannot read the run in row {key}", error)
-                happened, state = [], None
+                events, state = [], None
             if state is not None:
-                changes[key] = Change(state, happened)
+                changes[key] = Change(state, events)
             self.owned.refresh(key, state)
         return changes
 
     def backup(self, target: Path, now: int) -> None:
-        """Copy the database into a new file, as of one commit, while others work on it."""
+        """Copy the database into a new file, as of one commit, while other processes continue to use it."""
         backup(self.path, target, now, self.locks.reading)
 
     def shrink(self) -> bool:
-        """Give some free space back to the file system. Returns whether there is more."""
+        """Release some free pages to the file system. Return whether more are left."""
         with self.lock, translated(self.path):
             connection = self._connected()
             try:
@@ -506,6 +572,7 @@ class Store:
                 self._end_turn()
 
     def _has_workers(self) -> bool:
+        """Return whether any worker of this database is alive, in this process or another."""
         workers: list[Any] = self._connected().execute(QUERIES["living_workers"]).fetchall()
         return any(self.locks.is_alive(key) for key, *_ in workers)
 
@@ -516,7 +583,7 @@ class Store:
         """Do nothing: changes reach the event loop in the order of their commits."""
 
     def poll(self) -> dict[int, Change] | None:
-        """What other processes did, if the writer is free to look; None when it is not."""
+        """Return the changes that the event loop has not yet received; None if the write connection is in use."""
         if not self.lock.acquire(blocking=False):
             return None
         try:
@@ -526,7 +593,8 @@ class Store:
             self.lock.release()
 
     def is_behind(self) -> bool:
-        # In this order: once a writer has let go, its commit is visible.
+        """Return whether there may be commits that `poll` has not returned. If that cannot be checked, return True."""
+        # Check for writers before reading the version: once a writer has released its lock, its commit is visible.
         if self.locks.is_anyone_writing() or not self.lock.acquire(blocking=False):
             return True
         try:
@@ -540,7 +608,10 @@ class Store:
     # ------------------------------------------------------------------ reading
 
     def open_reader(self, is_abandoned: Callable[[], bool]) -> SqliteReader:
-        """One more connection for questions, for any thread; it is closed with the store."""
+        """Open another reader, for any thread. It is closed with the store.
+
+        A running query is aborted once `is_abandoned` returns True.
+        """
         self.check_usable()
         reader = SqliteReader(self.path, open_reader(self.path, vfs=self._vfs), self.locks)
         reader.reader.set_progress_handler(is_abandoned, _LOOK_UP_AFTER)

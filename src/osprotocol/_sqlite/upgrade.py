@@ -1,4 +1,9 @@
-"""Upgrading a user's database file: no older worker may be running, and a copy is kept so that it can be undone."""
+"""Upgrades a user's database file to the current schema, and keeps a copy so that the upgrade can be undone.
+
+Migrations only go forward, and an older release cannot open an upgraded file. So before `migrate` changes anything,
+this module checks that no older worker is running, and writes a copy such as ``runs.db.v24.bak`` beside the file. The
+environment variable ``OSP_UPGRADE_WITHOUT_COPY=1`` skips the copy. The store calls `upgrade` whenever it opens a file.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +35,9 @@ class NoRoomForCopyError(StorageFullError):
 
 
 def upgrade(connection: apsw.Connection, path: Path, locks: FileLocks) -> None:
-    """Bring a file to the current schema. An older file is copied first, and one warning says so.
+    """Bring a file to the current schema. An older file is copied first, and a warning says how to undo the upgrade.
+
+    `path` is the file as the user named it, for messages. The copy goes beside the real file, `locks.path`.
 
     Survives a crash: the file has either version, and it has the new one only if its complete copy is on disk.
 
@@ -64,6 +71,7 @@ def upgrade(connection: apsw.Connection, path: Path, locks: FileLocks) -> None:
 
 
 def _undo(file: Path, copy: Path | None) -> str:
+    """Return the instructions for undoing the upgrade, or a note that there is no copy if `copy` is None."""
     if copy is None:
         return f"No copy was kept, because {_WITHOUT_COPY} is set."
     return (
@@ -74,7 +82,10 @@ def _undo(file: Path, copy: Path | None) -> str:
 
 
 def _keep_copy(connection: apsw.Connection, file: Path, version: int) -> Path:
-    """Write a copy beside the file. `connection` holds the write lock, so no other process commits or copies."""
+    """Write a durable copy beside the file, and return the copy's path.
+
+    `connection` holds the write lock, so no other process commits or makes a copy meanwhile.
+    """
     size_bytes = connection.pragma("page_count") * connection.pragma("page_size")
     partial = file.with_name(f"{file.name}.bak.part")
     try:
@@ -99,16 +110,20 @@ def _keep_copy(connection: apsw.Connection, file: Path, version: int) -> Path:
 
 
 def _write_copy(file: Path, partial: Path) -> None:
+    """Copy the database to `partial`, synced to disk, and give the copy the permissions of the original."""
     system.create_private_file(partial)
-    with contextlib.closing(apsw.Connection(str(partial))) as writing:
+    with contextlib.closing(apsw.Connection(str(partial))) as destination:
         # An incomplete copy is never used, so it needs no rollback journal.
-        writing.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = FULL; PRAGMA fullfsync = 1").fetchall()
-        copy_into(writing, file)
+        destination.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = FULL; PRAGMA fullfsync = 1").fetchall()
+        copy_into(destination, file)
     system.share_like(file, partial)
 
 
 def _name_for(partial: Path, stem: str) -> Path:
-    """The first name that is free, or that has the same content because an upgrade was interrupted."""
+    """Return the path for the finished copy: the first free one of ``STEM.bak``, ``STEM.2.bak`` and so on.
+
+    An existing file with the same content as `partial` counts as free, because an interrupted upgrade has left it.
+    """
     copy, number = partial.with_name(f"{stem}.bak"), 1
     while os.path.lexists(copy) and (copy.is_symlink() or not filecmp.cmp(copy, partial, shallow=False)):
         number += 1
@@ -117,7 +132,7 @@ def _name_for(partial: Path, stem: str) -> Path:
 
 
 def _discard(connection: apsw.Connection, copy: Path, version: int) -> None:
-    """Free the space of a copy, unless another process has upgraded the file meanwhile and relies on it."""
+    """Delete the copy after a failed upgrade, unless another process has upgraded the file since and relies on it."""
     with contextlib.suppress(apsw.Error, OSError):
         connection.execute("BEGIN IMMEDIATE")
         try:
@@ -128,7 +143,10 @@ def _discard(connection: apsw.Connection, copy: Path, version: int) -> None:
 
 
 def warn_of_restate_copy(connection: apsw.Connection, path: Path) -> None:
-    """Warn if the file is one of the copies that the members of a Restate ledger kept."""
+    """Warn if the file is a replica that the Restate engine of early 0.1 releases left behind.
+
+    Each member of such a cluster kept a complete copy of all runs, so using several copies would execute steps twice.
+    """
     if not connection.table_exists("main", "replica"):
         return
     for source, version in connection.execute("SELECT source, version FROM replica").fetchall():

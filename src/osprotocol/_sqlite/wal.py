@@ -1,4 +1,9 @@
-"""Measures how much of the write-ahead log a long read keeps SQLite from reusing."""
+"""Measures how much of SQLite's write-ahead log is held back by a long read.
+
+A checkpoint copies the log's pages into the database, after which the log can be reused. It cannot get past the
+snapshot of an open read, so a forgotten read transaction makes the log grow without bound. The server's incident checks
+call `held_log_bytes` to report that.
+"""
 
 from __future__ import annotations
 
@@ -16,17 +21,17 @@ from osprotocol._sqlite.locks import FileLocks, hold_file
 
 _TRIES = 3
 _PAUSE_S = 0.1
-"""Between tries, so that ordinary reads can end."""
+"""The delay between checkpoints, so that ordinary reads can end."""
 _WRITER_TIMEOUT_S = 1.0
 
 _log = logging.getLogger("osprotocol")
 
 
 async def held_log_bytes(path: Path, at_least: int) -> int:
-    """Return how much of the log cannot be copied into the database; 0 if that is less than `at_least`.
+    """Return how many bytes of the log cannot be copied into the database; 0 if that is less than `at_least`.
 
-    The log's size proves nothing: after one large commit or a long read, it stays large until later commits. So this
-    first copies what it can, as the next commit would.
+    The log's size alone proves nothing: after one large commit or a long read, it stays large until later commits. So
+    this first runs a checkpoint, as the next commit would.
     """
     if _log_size(path) < at_least:
         return 0
@@ -39,16 +44,17 @@ def _measure(path: Path, at_least: int) -> int:
         locks = hold_file(path)
     try:
         with translated(path):
-            held = 0
+            held_bytes = 0
             for attempt in range(_TRIES):
                 if attempt:
                     stand_still(_PAUSE_S)
                 _checkpoint(connection, locks)
-                [(_, pages, copied)] = connection.execute("PRAGMA wal_checkpoint(NOOP)")
-                held = int((pages - copied) * connection.pragma("page_size"))
-                if held < at_least:
+                # NOOP only reports the progress of checkpoints.
+                [(_, log_pages, copied_pages)] = connection.execute("PRAGMA wal_checkpoint(NOOP)")
+                held_bytes = int((log_pages - copied_pages) * connection.pragma("page_size"))
+                if held_bytes < at_least:
                     return 0
-            return held
+            return held_bytes
     finally:
         with locks.released():
             give_up(connection)
@@ -61,7 +67,10 @@ def _log_size(path: Path) -> int:
 
 
 def _checkpoint(connection: apsw.Connection, locks: FileLocks) -> None:
-    """Copy as the only writer, because this process can lose SQLite's own locks. It waits for no reader."""
+    """Copy as much of the log as possible without waiting for readers. Do nothing if the write lock stays taken.
+
+    This takes our own write lock, because the process can lose SQLite's locks without noticing.
+    """
     if not locks.begin_writing(_WRITER_TIMEOUT_S):
         return
     try:
