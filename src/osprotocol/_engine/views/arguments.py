@@ -1,4 +1,9 @@
-"""The arguments of runs in lists: an excerpt, and a search. Both omit what a viewer may not see, whoever asks."""
+"""Builds the one-line excerpt of each run's arguments in a list of runs, and searches those arguments.
+
+Both work on fully redacted values, whoever the caller is, so that a secret can be neither read in an excerpt nor
+guessed through a search. A value is secret if it looks like one, if the *secrets schema* stored with the input says so,
+or if the JSON Schema of the workflow's parameters does. `RunPage` in `lists.py` creates one `Arguments` for each page.
+"""
 
 from __future__ import annotations
 
@@ -20,17 +25,26 @@ from osprotocol.errors import CorruptDatabaseError
 from osprotocol.workflow import Workflow, known_workflows
 
 SECRETS_OF = "secrets of "
-"""With a workflow's name, the setting in which workers store `secret_schema` for inputs that have no mark."""
+"""With a workflow's name appended, the key of the setting in which workers store that workflow's `secret_schema`.
+
+It lets a process without the workflow's code redact inputs that were stored without a secrets schema.
+"""
 _READ_CHARACTERS = 2_000
+"""How many characters from the start of a stored input are read for its excerpt."""
 _START_AND_METADATA = _READ_CHARACTERS, METADATA_CHARACTERS
+"""The arguments with which the query ``start_of_input`` returns the start of an input and its type metadata."""
 _PUNCTUATION = "\"'#,:{}"
-"""Ignored around a searched word, so that ``#4711`` and pasted JSON find their run."""
+"""The characters that are stripped from both ends of a search word, so that ``#4711`` and pasted JSON find their
+run."""
 _LAST_WORD = re.compile(r"[!#-~]*")
-"""Matched against a reversed text. Half a token would not be recognized as one."""
+"""Matches the last word of a text that has been reversed: printable ASCII up to a space or a double quote."""
 
 
 def secret_schema(workflow: Workflow[..., Any]) -> str | None:
-    """Return the JSON Schema of a workflow's arguments, if it may declare a secret."""
+    """Return the JSON Schema of a workflow's parameters as text; None if it declares no secret or cannot be built.
+
+    The test only looks for two keywords in the text, so a schema without secrets may be returned too. That is harmless.
+    """
     try:
         text = encode(workflow.parameters.schema)
     except Exception:  # noqa: BLE001 - whoever starts or executes a run gets that error
@@ -39,80 +53,109 @@ def secret_schema(workflow: Workflow[..., Any]) -> str | None:
 
 
 class _Leaf(NamedTuple):
-    """A text, number or truth value among the arguments of a run."""
+    """A string, number or boolean somewhere in the arguments of a run."""
 
-    path: str  # the names that lead to it
+    path: str  # the keys that lead to the value, joined by dots
     text: str
 
 
 class Arguments:
-    """Reads the arguments of the runs on one page.
+    """Searches and summarizes the arguments of the runs on one page of a list.
 
     Args:
-        searched: words that must all be in the names and values of a run's arguments, in any case.
+        search_text: words that must all occur in the names and values of a run's arguments, in any letter case. It is
+            empty if the list is not a search.
 
     Attributes:
-        fragment: a part of them that JSON does not escape, so that the database can look for it.
+        fragment: the most distinctive sequence of letters and digits in the search text. JSON does not escape those
+            characters, so the database can preselect runs by looking for the fragment in their stored inputs.
     """
 
-    def __init__(self, searched: str) -> None:
-        self._words = [word.strip(_PUNCTUATION) or word for word in searched.lower().split()]
-        self.fragment: str = max(re.findall(r"\w+", searched.lower()), key=_rarity, default="")
+    def __init__(self, search_text: str) -> None:
+        self._words = [word.strip(_PUNCTUATION) or word for word in search_text.lower().split()]
+        self.fragment: str = max(re.findall(r"\w+", search_text.lower()), key=_rarity, default="")
         self._schemas_by_workflow: dict[str, list[Any]] = {}
 
     def match(self, reader: Reader, key: int, workflow: str) -> bool:
-        """Return whether a run's arguments have all the words. Damaged ones have none."""
+        """Return whether the redacted arguments of the run with this key contain every search word.
+
+        Damaged arguments never match.
+        """
         text = scalar(reader.rows_for_display("input_of_run", (key,))) or "null"
         try:
             if large := large_value_in(text):
                 text = reader.value(large.digest).decode()
+            # Parsing is slow, and an input without the fragment cannot match.
             value = hide(from_json(text), mark_of(text)) if self.fragment in text.lower() else None
         except (CorruptDatabaseError, ValueError):
             return False
-        pairs = leaves(self._redacted(reader, workflow, value))
-        found = "\n".join(f"{path}={one}" for path, one in pairs).replace(MASK, "\n").lower()
-        return all(word in found for word in self._words)
+        leaf_pairs = leaves(self._redacted(reader, workflow, value))
+        # The mask is removed, so that a search for it does not find the runs that have secrets.
+        searchable_text = "\n".join(f"{path}={leaf_text}" for path, leaf_text in leaf_pairs).replace(MASK, "\n").lower()
+        return all(word in searchable_text for word in self._words)
 
     def excerpts(self, reader: Reader, runs: Sequence[tuple[int, str]]) -> list[str]:
-        """Return one line for each run, given by key and workflow."""
-        schemas = (("find_setting", (SECRETS_OF + workflow,)) for _, workflow in runs)
-        reader.fetch([*schemas, *(("start_of_input", (key, *_START_AND_METADATA)) for key, _ in runs)])
+        """Return a line such as ``order=4711, user=ann`` for each of `runs`, which are pairs of key and workflow."""
+        schema_queries = (("find_setting", (SECRETS_OF + workflow,)) for _, workflow in runs)
+        reader.fetch([*schema_queries, *(("start_of_input", (key, *_START_AND_METADATA)) for key, _ in runs)])
         return [self._excerpt(reader, *run) for run in runs]
 
     def _excerpt(self, reader: Reader, key: int, workflow: str) -> str:
         text, metadata = (reader.rows_for_display("start_of_input", (key, *_START_AND_METADATA)) or [(None, None)])[0]
         value = hide(_beginning(text or "null"), mark_of(metadata))
-        pairs = list(map(_Leaf._make, leaves(self._redacted(reader, workflow, value))))
+        leaf_values = list(map(_Leaf._make, leaves(self._redacted(reader, workflow, value))))
         for word in self._words:
-            pairs.sort(key=lambda leaf: word not in leaf.text.lower())
-        parts = (
-            f"{path.rpartition('.')[2]}={cut(one, VALUE_CHARACTERS)}".removeprefix("=")
-            for path, one in islice(pairs, EXCERPT_CHARACTERS)
+            # The sort is stable, so this moves the values that contain the word to the front.
+            leaf_values.sort(key=lambda leaf: word not in leaf.text.lower())
+        assignments = (
+            f"{path.rpartition('.')[2]}={cut(leaf_text, VALUE_CHARACTERS)}".removeprefix("=")
+            for path, leaf_text in islice(leaf_values, EXCERPT_CHARACTERS)
         )
-        return cut(", ".join(parts), EXCERPT_CHARACTERS)
+        return cut(", ".join(assignments), EXCERPT_CHARACTERS)
 
     def _redacted(self, reader: Reader, workflow: str, value: Any) -> Any:
+        """Return a run's arguments with all secrets masked.
+
+        Both the schema that a worker has stored and that of this process's code apply, since their versions may differ.
+        """
         if workflow not in self._schemas_by_workflow:
-            known, stored = known_workflows().get(workflow), reader.query("find_setting", SECRETS_OF + workflow)
-            texts = {scalar(stored), None if known is None else secret_schema(known)} - {None}
-            self._schemas_by_workflow[workflow] = [decode_or(text, dict, {}) for text in texts] or [None]
+            local_workflow, stored_rows = (
+                known_workflows().get(workflow),
+                reader.query("find_setting", SECRETS_OF + workflow),
+            )
+            schema_texts = {scalar(stored_rows), None if local_workflow is None else secret_schema(local_workflow)} - {
+                None
+            }
+            # Without any schema, one pass with None still masks what looks like a secret.
+            self._schemas_by_workflow[workflow] = [decode_or(text, dict, {}) for text in schema_texts] or [None]
         for schema in self._schemas_by_workflow[workflow]:
             value = redact(value, fully=True, schema=schema)
         return value
 
 
 def _rarity(word: str) -> int:
-    """Rank the number in ``order 4711`` above the name, which every run has."""
+    """Estimate how few runs contain a word: long words and digits score higher.
+
+    In ``order 4711``, the number ranks above the name, which every run has. A wrong guess only makes the search slower.
+    """
     return len(word) + 4 * sum(map(str.isdigit, word))
 
 
 def _beginning(text: str) -> Any:
-    """Return the value in the first characters of a stored input."""
-    is_cut = len(text) >= _READ_CHARACTERS
+    """Parse the first characters of a stored input, which may end in the middle of a value; None if that fails.
+
+    For a large input, the text is a placeholder, and the preview in that placeholder is parsed instead.
+    """
+    is_truncated = len(text) >= _READ_CHARACTERS
     if large_value_in(text):
-        text, is_cut = text.partition('"preview":')[2].rstrip("}]").removesuffix('"'), True
-    if is_cut and (word := _LAST_WORD.match(text[::-1])):
-        text = text[: len(text) - word.end()] if text.count('"') % 2 or '\\"' in text else text.rstrip("0123456789.-")
+        text, is_truncated = text.partition('"preview":')[2].rstrip("}]").removesuffix('"'), True
+    if is_truncated and (last_word := _LAST_WORD.match(text[::-1])):
+        # Inside a string, drop the last word, because redaction would not recognize half of a token. An odd number of
+        # quotes means that a string is open, and with escaped quotes one may be. Outside a string, drop a number that
+        # may be incomplete.
+        text = (
+            text[: len(text) - last_word.end()] if text.count('"') % 2 or '\\"' in text else text.rstrip("0123456789.-")
+        )
     try:
         return from_json(text, allow_partial="trailing-strings")
     except ValueError:

@@ -1,4 +1,7 @@
-"""Workers and queues as the Celery bridge reports them to monitors."""
+"""Reads the workers, executing runs and queue lengths that the Celery bridge reports to Celery's monitors.
+
+The public client does not offer these facts, so `_blocking/bridge.py` calls these functions on the database.
+"""
 
 from __future__ import annotations
 
@@ -12,14 +15,24 @@ from osprotocol._values.large import has_large_value
 
 
 class WorkerRecord(NamedTuple):
-    """A running worker. `celery` is what Celery's worker has said of itself, if anything."""
+    """A live worker.
+
+    Attributes:
+        celery: the description that the Celery worker in the same process has stored; None if there is none.
+        is_stopping: whether the worker has begun to shut down.
+    """
 
     celery: dict[str, Any] | None
     is_stopping: bool
 
 
 class ExecutingRun(NamedTuple):
-    """A run that a worker executes, with the Unix time of its last change. `arguments` is empty if they are large."""
+    """A run that a worker is executing.
+
+    Attributes:
+        arguments: the run's input; empty if that is a large value, which the caller must read separately.
+        since: when the run last changed, in seconds since 1970.
+    """
 
     id: str
     arguments: dict[str, Any]
@@ -27,20 +40,23 @@ class ExecutingRun(NamedTuple):
 
 
 def read_workers(reader: Reader) -> dict[str, WorkerRecord]:
-    """Return the running workers by their IDs."""
+    """Return the live workers by their ids."""
     rows = reader.rows("celery_of_workers")
     return {id: WorkerRecord(celery and decode(celery), stopped_at is not None) for id, celery, stopped_at in rows}
 
 
 def read_executing(reader: Reader, worker_id: str, label: str) -> list[ExecutingRun]:
-    """Return a worker's runs that have a label of this name, and whose start chose a queue."""
+    """Return the runs that a worker is executing, if their start chose a queue and they have a label named `label`."""
     return [
-        ExecutingRun(id, {} if has_large_value(text) else decode(text), changed_at / US_PER_S)
-        for id, labels, changed_at, text in reader.rows("executing_inputs", (worker_id,))
+        ExecutingRun(id, {} if has_large_value(input_json) else decode(input_json), changed_at / US_PER_S)
+        for id, labels, changed_at, input_json in reader.rows("executing_inputs", (worker_id,))
         if label in RunLabels.parse_or_empty(labels).user
     ]
 
 
 def count_waiting(reader: Reader, queue: str, now: int) -> dict[str, int]:
-    """Count by workflow the runs that wait in a queue, but not for their start time or for a person."""
+    """Count by workflow the unfinished runs that were started in a queue and are not executing.
+
+    Runs that wait for their start time, or that have an open request, are not counted.
+    """
     return dict(reader.rows("waiting_in_queue", (queue, now)))

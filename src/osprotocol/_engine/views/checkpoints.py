@@ -1,4 +1,9 @@
-"""The checkpoints from which the unfinished steps of a run would continue, as people see them."""
+"""Reads the checkpoints of a run's unfinished steps, for display in the console and in lists of steps.
+
+A *checkpoint* is a value that a step saves while it executes, so that its next try can continue from there. A stored
+checkpoint can become invalid, for example when a saga undoes the step's work. This module applies the same test as the
+runtime, so that people see only the checkpoints from which a step would really continue.
+"""
 
 from __future__ import annotations
 
@@ -19,15 +24,17 @@ from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.run import RunStatus
 
 MOST_CHECKPOINTS = 100
-"""One read checks no more steps, since each check reads what the run has executed since."""
+"""How many steps one read checks by default. Each check reads what the run has executed since the checkpoint."""
 
 
 class ShownCheckpoint(NamedTuple):
-    """The checkpoint of one step.
+    """The checkpoint of one step, ready for display.
 
     Attributes:
-        value: redacted for everybody, like the arguments of a step. For an agent's step, by the key of each tool call.
-        is_of_present_claim: the worker that has stored it still holds the run.
+        step: the name of the step.
+        value: the saved value, fully redacted for every viewer, like the arguments of a step. For an agent's step, it
+            is a mapping from the idempotency key of each tool call to that call's value.
+        is_of_present_claim: whether the claim under which the checkpoint was saved still owns the run.
     """
 
     position: str
@@ -43,28 +50,42 @@ def shown_checkpoints(
     is_wanted: Callable[[str], bool] = lambda position: True,
     limit: int = MOST_CHECKPOINTS,
 ) -> list[ShownCheckpoint]:
-    """Return the valid checkpoints among those of the `limit` wanted steps that have saved last, newest first."""
+    """Return the valid checkpoints of a run, newest first. A checkpoint whose value is None is left out.
+
+    Args:
+        reader: the snapshot to read.
+        run: the run.
+        is_wanted: selects steps by their position.
+        limit: how many of the selected steps are checked, beginning with the one that saved last. Invalid checkpoints
+            count toward this limit too.
+    """
     rows_by_position: dict[str, list[CheckpointRow]] = {}
     for row in sorted(stored_checkpoints(reader, run), key=lambda row: (row.saved_at, row.event), reverse=True):
         if is_wanted(row.position):
             rows_by_position.setdefault(row.position, []).append(row)
-    newest = [*rows_by_position.values()][:limit]
-    if not newest:
+    rows_of_newest_steps = [*rows_by_position.values()][:limit]
+    if not rows_of_newest_steps:
         return []
-    backup_mark = "find_setting", (restore.MARK,)
-    reader.fetch([backup_mark, *{work_query(run.key, row.event, row.position) for rows in newest for row in rows}])
-    if reader.rows_for_display(*backup_mark):
-        return []  # the first worker of a restored backup deletes them
-    shown = []
-    for rows in newest:
+    backup_query = "find_setting", (restore.MARK,)
+    reader.fetch(
+        [backup_query, *{work_query(run.key, row.event, row.position) for rows in rows_of_newest_steps for row in rows}]
+    )
+    if reader.rows_for_display(*backup_query):
+        return []  # the database is a restored backup, whose first worker deletes all checkpoints
+    valid_checkpoints = []
+    for rows in rows_of_newest_steps:
         with suppress(CorruptDatabaseError):  # the other steps are still shown
             if all(reason_to_start_over(reader, row, run) is None for row in rows):
-                shown.append(_shown(rows, run))
-    return [checkpoint for checkpoint in shown if checkpoint.value is not None]
+                valid_checkpoints.append(_shown(rows, run))
+    return [checkpoint for checkpoint in valid_checkpoints if checkpoint.value is not None]
 
 
 def stored_checkpoints(reader: Reader, run: RunState) -> list[CheckpointRow]:
-    """Return the rows of the run's chapter. A worker of an earlier release leaves those of finished work behind."""
+    """Return the checkpoint rows of a run's current chapter, whether valid or not; no rows if they are damaged.
+
+    A worker of an earlier release does not delete the rows of finished work, so the rows of completed runs and of
+    earlier chapters are filtered out here.
+    """
     if run.status is RunStatus.COMPLETED:
         return []
     try:
@@ -75,9 +96,10 @@ def stored_checkpoints(reader: Reader, run: RunState) -> list[CheckpointRow]:
 
 @reads_stored
 def _shown(rows: Sequence[CheckpointRow], run: RunState) -> ShownCheckpoint:
-    """Join the rows of one step, of which the first is the newest."""
+    """Combine the rows of one step, given newest first, into one checkpoint."""
     newest = rows[0]
     value_by_call = {row.call_key: redact(decode(row.value), fully=True) for row in sorted(rows)}
+    # An ordinary step has a single row, whose call key is empty.
     value = value_by_call[""] if [*value_by_call] == [""] else value_by_call
     return ShownCheckpoint(
         newest.position, newest.step, value, to_datetime(newest.saved_at), run.is_owned(newest.epoch)

@@ -1,4 +1,9 @@
-"""How many runs ended lately, and how long they and their steps took. Samples keep the cost independent of history."""
+"""Reads how many runs ended recently, and how long those runs and their steps took.
+
+The health of queues and the console's charts use these numbers. To keep the cost independent of the number of runs,
+only a sample of each hour is read, and each sampled run has a *weight*: the number of runs that it represents.
+`read_buckets` instead returns exact all-time counters, which triggers maintain in the table ``ended_runs``.
+"""
 
 from __future__ import annotations
 
@@ -16,17 +21,29 @@ from osprotocol._store.queries import ALL_ROWS, scalar
 
 HOUR_US = 3_600_000_000
 DURATION_BOUNDS_S = (0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1_800, 7_200, 86_400, float("inf"))
-"""The upper bounds of the buckets from 1 on. The triggers of ``ended_runs`` have the same."""
+"""The upper bounds of the buckets of the duration histogram, beginning with bucket number 1.
+
+They must match the bounds in the triggers that maintain ``ended_runs``.
+"""
 OUTCOMES = ("completed", "failed")
+"""The final statuses that these statistics cover. Cancelled runs are left out."""
 _SAMPLE = 100
-"""Of each hour and outcome, the newest so many runs are read."""
+"""How many of the newest runs are read for each workflow, outcome and hour."""
 _JOURNALS = 8
-"""And the steps of so many."""
+"""For how many of the sampled runs of each outcome and hour the durations of steps are read."""
 _CHILD_PAGES = (20, 200, 2_000, 8_000)
+"""The sizes of the successive pages in which `_ended_children` scans a workflow's runs."""
 
 
 class Ended(NamedTuple):
-    """A run that ended `hours_ago` whole hours ago, and that stands for `weight` runs."""
+    """A sampled run that has completed or failed.
+
+    Attributes:
+        queue: the queue that its start chose; None for the queue that the workflow declares.
+        hours_ago: how many whole hours ago it ended.
+        length_us: the time from its start to its end; 0 if it never started.
+        weight: how many runs it represents, including itself.
+    """
 
     workflow: str
     key: int
@@ -38,7 +55,10 @@ class Ended(NamedTuple):
 
 
 class _Span(NamedTuple):
-    """The runs of a workflow that ended with a status in one hour: the arguments of ``count_in_span``."""
+    """Selects the runs of a workflow that ended with one status in one hour.
+
+    The fields are the arguments of the queries ``count_in_span`` and ``ended_in_span``, in order.
+    """
 
     workflow: str
     status: str
@@ -49,68 +69,84 @@ class _Span(NamedTuple):
 class BucketTotal(NamedTuple):
     """The counters of one bucket of the duration histogram."""
 
-    runs: int  # that have ever ended with a duration in this bucket
+    runs: int  # how many runs have ever ended with a duration in this bucket
     total_ms: int  # the sum of their durations
 
 
 class History(NamedTuple):
-    """Two days of a workflow.
+    """The durations of a workflow's runs and steps in the last 48 hours.
 
     Attributes:
-        steps: by name and by how many hours ago they ended, the microseconds that steps took.
+        runs: a weighted sample of the runs that ended.
+        steps: the durations of sampled steps in microseconds, by step name and then by how many hours ago they ended.
     """
 
     runs: list[Ended]
     steps: dict[str, dict[int, list[int]]]
 
 
-def median_ms(lengths_us: Iterable[int]) -> int | None:
-    """Return the median of some durations; None without any."""
-    lengths = list(lengths_us)
-    return round(statistics.median(lengths) / US_PER_MS) if lengths else None
+def median_ms(durations_us: Iterable[int]) -> int | None:
+    """Return the median of durations given in microseconds, as milliseconds; None if there are none."""
+    durations = list(durations_us)
+    return round(statistics.median(durations) / US_PER_MS) if durations else None
 
 
 def median_ms_of(runs: Iterable[Ended]) -> int | None:
-    """Return the median duration of the runs that a sample stands for; None without any."""
+    """Return the weighted median duration of sampled runs in milliseconds; None if there are no runs."""
     ordered = sorted(runs, key=lambda run: run.length_us)
     if not ordered:
         return None
-    totals = list(accumulate(run.weight for run in ordered))
-    half = totals[-1] / 2
-    return median_ms(ordered[find(totals, half)].length_us for find in (bisect_left, bisect_right))
+    cumulative_weights = list(accumulate(run.weight for run in ordered))
+    half = cumulative_weights[-1] / 2
+    # The two searches find the same run, unless the halfway point falls exactly between two runs. Then the durations of
+    # those two are averaged.
+    return median_ms(ordered[search(cumulative_weights, half)].length_us for search in (bisect_left, bisect_right))
 
 
 def count_of(runs: Iterable[Ended], status: str) -> int:
-    """Return for how many runs with a status a sample stands."""
-    return round(sum(one.weight for one in runs if one.status == status))
+    """Return how many runs with the given status a weighted sample represents."""
+    return round(sum(run.weight for run in runs if run.status == status))
 
 
 def read_ended(reader: Reader, workflows: Collection[str], now: int, hours: int) -> Iterator[Ended]:
-    """Yield a sample of the runs that completed or failed in each of the last hours."""
-    ends = range(now + 1, now + 1 - hours * HOUR_US, -HOUR_US)
-    spans = [_Span(name, status, end - HOUR_US, end) for name in workflows for status in OUTCOMES for end in ends]
-    newest = (("newest_of_workflow", (name, ALL_ROWS, _CHILD_PAGES[0])) for name in workflows)
-    reader.fetch([*newest, *(("ended_in_span", (*span, _SAMPLE)) for span in spans)])
+    """Yield a weighted sample of the runs of `workflows` that completed or failed in the last `hours` hours.
+
+    Top-level runs are sampled hour by hour. Child runs follow, each with a weight of 1.
+    """
+    # The end of a span is exclusive, so the first span ends just after `now`.
+    span_ends = range(now + 1, now + 1 - hours * HOUR_US, -HOUR_US)
+    spans = [_Span(name, status, end - HOUR_US, end) for name in workflows for status in OUTCOMES for end in span_ends]
+    first_child_queries = (("newest_of_workflow", (name, ALL_ROWS, _CHILD_PAGES[0])) for name in workflows)
+    reader.fetch([*first_child_queries, *(("ended_in_span", (*span, _SAMPLE)) for span in spans)])
     rows_by_span = {span: reader.rows_for_display("ended_in_span", (*span, _SAMPLE)) for span in spans}
+    # Only a span that has filled its sample can have more runs, and needs to be counted.
     reader.prefetch("count_in_span", (span for span, rows in rows_by_span.items() if len(rows) == _SAMPLE))
     for span, rows in rows_by_span.items():
         weight = scalar(reader.rows_for_display("count_in_span", span)) / _SAMPLE if len(rows) == _SAMPLE else 1
-        for key, queue, ended_at, length in rows:
-            yield Ended(span.workflow, key, queue, span.status, (now - ended_at) // HOUR_US, length or 0, weight)
-    for runs in reader.map(lambda name: [*_ended_children(reader, name, now - hours * HOUR_US, now)], list(workflows)):
-        yield from runs
+        for key, queue, ended_at, duration_us in rows:
+            yield Ended(span.workflow, key, queue, span.status, (now - ended_at) // HOUR_US, duration_us or 0, weight)
+    for children in reader.map(
+        lambda name: [*_ended_children(reader, name, now - hours * HOUR_US, now)], list(workflows)
+    ):
+        yield from children
 
 
 def _ended_children(reader: Reader, workflow: str, since: int, now: int) -> Iterator[Ended]:
-    """No index has child runs by their end, so go back from the newest run for as long as there are recent ones."""
-    before = ALL_ROWS
-    for size in _CHILD_PAGES:
-        rows, has_children = reader.rows_for_display("newest_of_workflow", (workflow, before, size)), False
-        for before, queue, ended_at, length, status, parent, _ in rows:
+    """Yield the child runs of a workflow that completed or failed after `since`.
+
+    No index orders child runs by their end, so this scans back from the workflow's newest run in growing pages. It
+    stops after a page that has no child run or that reaches a run created before `since`. Child runs further back are
+    missed, such as one that began days ago and ended just now.
+    """
+    key = ALL_ROWS
+    for page_size in _CHILD_PAGES:
+        rows, has_children = reader.rows_for_display("newest_of_workflow", (workflow, key, page_size)), False
+        # The loop variable is the key of each run. Its last value is the cursor of the next page.
+        for key, queue, ended_at, duration_us, status, parent, _ in rows:
             has_children |= parent is not None
             if parent is not None and status in OUTCOMES and since < ended_at <= now:
-                yield Ended(workflow, before, queue, status, (now - ended_at) // HOUR_US, length or 0)
-        if len(rows) < size or not has_children:
+                yield Ended(workflow, key, queue, status, (now - ended_at) // HOUR_US, duration_us or 0)
+        if len(rows) < page_size or not has_children:
             return
         *_, oldest_created_at = rows[-1]
         if oldest_created_at < since:
@@ -118,24 +154,30 @@ def _ended_children(reader: Reader, workflow: str, since: int, now: int) -> Iter
 
 
 def read_history(reader: Reader, workflow: str, now: int) -> History:
-    """Return the last two days of a workflow. The steps of its newest runs count even if these have not ended."""
-    runs, seen = list(read_ended(reader, [workflow], now, 48)), Counter[tuple[int, str]]()
-    keys = {(key,) for key, *_ in reader.rows_for_display("newest_of_workflow", (workflow, ALL_ROWS, _CHILD_PAGES[0]))}
-    for one in runs:
-        seen[one.hours_ago, one.status] += 1
-        if seen[one.hours_ago, one.status] <= _JOURNALS:
-            keys.add((one.key,))
-    reader.prefetch("step_lengths", keys)
+    """Return the durations of a workflow's runs and steps in the last 48 hours.
+
+    Steps are read from a few sampled runs of each hour, and from the newest runs even if those have not ended. The
+    steps that only record a `ctx.start` are left out.
+    """
+    runs, count_by_hour_and_status = list(read_ended(reader, [workflow], now, 48)), Counter[tuple[int, str]]()
+    run_keys = {
+        (key,) for key, *_ in reader.rows_for_display("newest_of_workflow", (workflow, ALL_ROWS, _CHILD_PAGES[0]))
+    }
+    for run in runs:
+        count_by_hour_and_status[run.hours_ago, run.status] += 1
+        if count_by_hour_and_status[run.hours_ago, run.status] <= _JOURNALS:
+            run_keys.add((run.key,))
+    reader.prefetch("step_lengths", run_keys)
     steps: dict[str, dict[int, list[int]]] = {}
-    for key in sorted(keys):
-        for name, at, length in reader.rows_for_display("step_lengths", key):
-            if 0 <= now - at < 48 * HOUR_US and not name.startswith(START_STEP):
-                steps.setdefault(name, defaultdict(list))[(now - at) // HOUR_US].append(length)
+    for key in sorted(run_keys):
+        for name, ended_at, duration_us in reader.rows_for_display("step_lengths", key):
+            if 0 <= now - ended_at < 48 * HOUR_US and not name.startswith(START_STEP):
+                steps.setdefault(name, defaultdict(list))[(now - ended_at) // HOUR_US].append(duration_us)
     return History(runs, steps)
 
 
 def read_buckets(reader: Reader) -> dict[tuple[str, str, int], BucketTotal]:
-    """Return the counters of the duration histogram, by workflow, outcome and number of the bucket."""
+    """Return the counters of the duration histogram, by workflow, outcome and bucket number."""
     rows = reader.rows("duration_buckets")
     return {
         (name, status, bucket): BucketTotal(int(runs), int(total_ms)) for name, status, bucket, runs, total_ms in rows

@@ -1,4 +1,9 @@
-"""Reads a run's events and log lines in their wire form, and what its children wait for."""
+"""Reads events and log lines, and converts them to their wire form, the public models of `protocol`.
+
+An event has two positions: its *number* counts within its run, and its *cursor* (the id of its journal row) counts
+across all runs. A function whose `key` is None reads the events of all runs, and takes a cursor where it would
+otherwise take a number. The module also collects what a run's descendants wait for, for the run's snapshot.
+"""
 
 from __future__ import annotations
 
@@ -22,69 +27,88 @@ from osprotocol.protocol.snapshot import Waiting
 
 
 def waiting_below(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
-    """Return what the run's descendants wait for, except for pauses that they inherited from their parent."""
+    """Return what the awaiting descendants of a run wait for, each wait with the id of the run that has it.
+
+    A pause that a child has merely inherited from its parent is left out.
+    """
     if not state.children_waiting:
         return ()
-    found: list[Waiting] = []
-    requests: dict[int, list[RequestState]] = {}
+    waits: list[Waiting] = []
+    requests_by_run: dict[int, list[RequestState]] = {}
     for request in map(RequestState._make, reader.rows_for_display("requests_of_waiting_children", (state.key,))):
-        requests.setdefault(request.run, []).append(request)
+        requests_by_run.setdefault(request.run, []).append(request)
     for row in reader.rows_for_display("waiting_children", (state.key,)):
         child = run_of_row(row)
-        child = child.but(requests=tuple(requests.get(child.key, ())))
-        follows = child.pause_by == f"run:{state.id}" and pause_for_children(state) is not None
-        found += [
+        child = child.but(requests=tuple(requests_by_run.get(child.key, ())))
+        has_inherited_pause = child.pause_by == f"run:{state.id}" and pause_for_children(state) is not None
+        waits += [
             wait.model_copy(update={"run_id": child.id})
             for wait in waiting_on(child)
-            if wait.kind != "paused" or not follows
+            if wait.kind != "paused" or not has_inherited_pause
         ]
-        found += waiting_below(reader, child)
-    return tuple(found)
+        waits += waiting_below(reader, child)
+    return tuple(waits)
 
 
 _KEPT = 1_000
-"""How many run ids an endless event stream caches."""
+"""How many run ids an endless event stream caches before it empties the cache."""
 
 
-def events_after(reader: Reader, key: int | None, after: int, limit: int, ids: dict[int, str]) -> list[wire.Event]:
-    """Return one run's events above a number, or all runs' events above a cursor. `ids` caches run ids by key."""
+def events_after(
+    reader: Reader, key: int | None, after: int, limit: int, id_by_key: dict[int, str]
+) -> list[wire.Event]:
+    """Return the next events of one run or of all runs, oldest first. All of them would survive a failover.
+
+    Args:
+        reader: the snapshot to read.
+        key: the key of the run; None for all runs.
+        after: the last event number to skip, or for all runs the last cursor to skip.
+        limit: the maximum number of events.
+        id_by_key: a cache of run ids, which this function updates. A stream passes the same one to each call.
+    """
     if key is None:
-        return _wire_events(reader, reader.durable(reader.rows_for_display("events_since", (after, limit))), ids)
+        return _wire_events(reader, reader.durable(reader.rows_for_display("events_since", (after, limit))), id_by_key)
     rows = reader.durable(reader.rows_for_display("events_of_run", (key, after, limit)))
-    return _wire_events(reader, [columns for *columns, _checksum in rows], ids)
+    return _wire_events(reader, [columns for *columns, _checksum in rows], id_by_key)
 
 
 class EventCursor:
-    """The position of a stream in the events of one run, or of all runs if `key` is None."""
+    """The read position of a stream in the events of one run, or of all runs if `key` is None.
+
+    Attributes:
+        after: the number of the last event that was read, or for all runs its cursor.
+    """
 
     def __init__(self, key: int | None, after: int) -> None:
         self.after = after
         self._key = key
         self._ids: dict[int, str] = {}
-        self._last: wire.Event | None = None  # the newest that was returned
+        self._last: wire.Event | None = None  # the newest event that was returned
         self._server = ""  # the database server that is known to have that event
 
     def read(self, reader: Reader, limit: int) -> list[wire.Event]:
-        """Return the next events, and move past them.
+        """Return the next events, and advance the position past them.
 
         Raises:
             StoreError: a failover has lost the last event that was returned.
         """
-        found = events_after(reader, self._key, self.after, limit, self._ids)
+        events = events_after(reader, self._key, self.after, limit, self._ids)
+        # Another server has answered, so there was a failover. It may have lost the last event and reused that event's
+        # cursor, which is why the time is compared too.
         if (last := self._last) is not None and self._server != reader.server:
-            stored = reader.rows("visible_heads_since", (last.cursor - 1, 1))
-            if [(cursor, to_datetime(at)) for cursor, _, _, at, _ in stored] != [(last.cursor, last.at)]:
+            stored_heads = reader.rows("visible_heads_since", (last.cursor - 1, 1))
+            if [(cursor, to_datetime(at)) for cursor, _, _, at, _ in stored_heads] != [(last.cursor, last.at)]:
                 raise StoreError("the database", "a failover has lost events of this stream; read them again")
             self._server = reader.server
-        if found:
-            self._last, self._server = found[-1], reader.server
-            self.after = found[-1].cursor if self._key is None else found[-1].number
-        return found
+        if events:
+            self._last, self._server = events[-1], reader.server
+            self.after = events[-1].cursor if self._key is None else events[-1].number
+        return events
 
 
 def event_heads(reader: Reader, key: int, after: int, limit: int) -> list[EventHead]:
-    """Return the events of a run above a number, without their values."""
-    found = []
+    """Return the events of a run with a number above `after`, without user values such as inputs and results."""
+    heads = []
     for number, at, kind, status, position, name, started_at, value, title in reader.rows_for_display(
         "heads_of_run", (key, after, limit)
     ):
@@ -93,12 +117,12 @@ def event_heads(reader: Reader, key: int, after: int, limit: int) -> list[EventH
             data["startedAt"] = readable_moment(started_at)
         if title is not None:
             data["title"] = title
-        found.append(EventHead(number, kind, readable_moment(at), STATUSES.get(status), position, name, data))
-    return found
+        heads.append(EventHead(number, kind, readable_moment(at), STATUSES.get(status), position, name, data))
+    return heads
 
 
 def events_with_value(reader: Reader, run_id: str, digest: str) -> list[tuple[str, str]]:
-    """Return the type and name of each event of a run that holds a large value."""
+    """Return the type and name of each event of a run that refers to the large value with this digest."""
     return [(kind, name) for kind, name in reader.rows("events_with", (run_id, f"%{digest}%"))]
 
 
@@ -109,17 +133,19 @@ def newest_events(reader: Reader, key: int | None, count: int) -> list[wire.Even
     return _wire_events(reader, reader.rows_for_display("newest_events_of_run", (key, count))[::-1], {})
 
 
-def _wire_events(reader: Reader, rows: Sequence[Sequence[Any]], ids: dict[int, str]) -> list[wire.Event]:
-    if len(ids) > _KEPT:
-        ids.clear()
-    unknown = dict.fromkeys([run for _cursor, run, *_ in rows if run not in ids], "")
-    if unknown:
-        ids |= unknown | dict(reader.rows_for_display("ids_of_runs", (encode(list(unknown)),)))
-    return [shown_event(ids[run], cursor, event_of_row(tuple(columns))) for cursor, run, *columns in rows]
+def _wire_events(reader: Reader, rows: Sequence[Sequence[Any]], id_by_key: dict[int, str]) -> list[wire.Event]:
+    """Convert journal rows that begin with a cursor and a run key, and look up the run ids that are not cached."""
+    if len(id_by_key) > _KEPT:
+        id_by_key.clear()
+    # A run that no longer exists keeps the empty id.
+    uncached = dict.fromkeys([run_key for _cursor, run_key, *_ in rows if run_key not in id_by_key], "")
+    if uncached:
+        id_by_key |= uncached | dict(reader.rows_for_display("ids_of_runs", (encode(list(uncached)),)))
+    return [shown_event(id_by_key[run_key], cursor, event_of_row(tuple(columns))) for cursor, run_key, *columns in rows]
 
 
 def shown_event(run_id: str, cursor: int, event: Event) -> wire.Event:
-    """Return a journal record in its wire form. A damaged record reports the damage in its data."""
+    """Return an event in its wire form. For a damaged event, the data describes the damage instead."""
     try:
         return wire_event(run_id, cursor, event)
     except CorruptDatabaseError as error:
@@ -136,7 +162,11 @@ def shown_event(run_id: str, cursor: int, event: Event) -> wire.Event:
 
 @reads_stored
 def wire_event(run_id: str, cursor: int, event: Event) -> wire.Event:
-    """Return a journal record in its wire form."""
+    """Return an event in its wire form, with a preview in place of a large value.
+
+    Raises:
+        CorruptDatabaseError: the event is damaged.
+    """
     data, large = preview(event.value)
     if event.type in ("step.completed", "run.completed"):
         data = {"result": data}
@@ -146,7 +176,7 @@ def wire_event(run_id: str, cursor: int, event: Event) -> wire.Event:
         data = {**(data or {}), "startedAt": to_iso(event.started_at)}
     if event.title is not None:
         data = {**(data or {}), "title": event.title}
-    shown = wire.Event(
+    converted = wire.Event(
         run_id=run_id,
         number=event.number,
         cursor=cursor,
@@ -158,7 +188,7 @@ def wire_event(run_id: str, cursor: int, event: Event) -> wire.Event:
         data=data,
         large=large,
     )
-    return shown._with_annex_of(event.value) if event.value and contains_metadata(event.value) else shown
+    return converted._with_annex_of(event.value) if event.value and contains_metadata(event.value) else converted
 
 
 def log_lines(reader: Reader, key: int, after: int, limit: int) -> list[wire.LogLine]:
