@@ -142,7 +142,7 @@ class BulkAction:
         members: list[_Member] = []
         for offset in range(0, len(names), limits.PAGE_SIZE):
             run_or_error_by_name = await readers.read(
-                partial(find_each, names=names[offset : offset + limits.PAGE_SIZE], find=find)
+                partial(find_each, run_ids=names[offset : offset + limits.PAGE_SIZE], find=find)
             )
             for name, run_or_error in run_or_error_by_name.items():
                 if isinstance(run_or_error, OSProtocolError):

@@ -1,4 +1,9 @@
-"""Statistics of the runs that ended in a period: a histogram, and the failures by reason."""
+"""Counts the runs that ended in a period: as a histogram over time, and as failures grouped by reason.
+
+The period is divided into *columns* of equal width, one for each bar of a chart. A *reason* is what similar errors of
+one workflow have in common; see `Reason`. Both results read a bounded number of rows. If the period has more runs, they
+cover only its newest part, and their start says where that part begins.
+"""
 
 from __future__ import annotations
 
@@ -18,17 +23,20 @@ from osprotocol.protocol.run import RunStatus
 
 _DAY_US = 86_400_000_000
 _EXAMPLES = 5
+"""How many run ids are listed for each reason."""
 _READ_RUNS = 20_000
-"""At most so many rows of runs are read for a filter that no index covers."""
+"""How many rows of runs a histogram reads at most for a filter that no index covers."""
 
 
 class Period(NamedTuple):
-    """A period in columns of equal width, in microseconds. Each starts on a millisecond, the precision of the wire.
+    """A period that is divided into columns of equal width.
+
+    Each column starts on a whole millisecond, because the wire format has no finer precision.
 
     Attributes:
-        start: when it begins.
-        width: of a column.
-        columns: how many there are.
+        start: the first instant of the period, in microseconds.
+        width: the length of a column, in microseconds.
+        columns: the number of columns.
     """
 
     start: int
@@ -37,57 +45,67 @@ class Period(NamedTuple):
 
     @property
     def end(self) -> int:
-        """When it ends."""
+        """The first instant after the period."""
         return self.start + self.width * self.columns
 
     def after(self, columns: int) -> Period:
-        """Return the period without its first columns."""
+        """Return the period without its first `columns` columns."""
         return Period(self.start + self.width * columns, self.width, self.columns - columns)
 
 
 def period_of(filter: Filter, columns: int, now: int) -> Period:
-    """Return the period in which the runs of a filter ended; by default the last day, up to now.
+    """Return the period between a filter's `ended_after` and `ended_before`, divided into `columns` columns.
+
+    The end defaults to now, and the start to one day before the end. The width of a column is rounded up, so the period
+    may end slightly later than the filter asks.
 
     Raises:
-        InvalidOptionError: the period is empty, or there are too many columns.
+        InvalidOptionError: the period is empty, or the number of columns is out of range.
     """
     page_size(columns, "columns")
     after, before = ended_bounds(filter)
-    end = now // US_PER_MS + 1 if filter.ended_before is None else -(-before // US_PER_MS)
-    start = end - _DAY_US // US_PER_MS if filter.ended_after is None else after // US_PER_MS
-    if start >= end:
+    # The double negations below divide and round up.
+    end_ms = now // US_PER_MS + 1 if filter.ended_before is None else -(-before // US_PER_MS)
+    start_ms = end_ms - _DAY_US // US_PER_MS if filter.ended_after is None else after // US_PER_MS
+    if start_ms >= end_ms:
         raise InvalidOptionError("ended_after", "must be before ended_before, which is now if you leave it out")
-    width = -(-(end - start) // columns)
-    return Period(start * US_PER_MS, width * US_PER_MS, columns)
+    width_ms = -(-(end_ms - start_ms) // columns)
+    return Period(start_ms * US_PER_MS, width_ms * US_PER_MS, columns)
 
 
 # ------------------------------------------------------------------------ histogram
 
 
-def histogram(reader: Reader, chosen: Filter, columns: int, dialect: Dialect, now: int) -> Histogram:
-    """Count the runs that ended in each column of a period.
+def histogram(reader: Reader, run_filter: Filter, columns: int, dialect: Dialect, now: int) -> Histogram:
+    """Count by status the runs that match a filter and ended in each column of the filter's period.
 
-    An index covers filters by workflow and status. Any other filter reads each row, of the newest columns only.
+    Child runs are not counted, nor are failed or cancelled runs that a retry or fork continues. An index covers filters
+    by workflow and status. Any other filter has to read each row, so the result may have only the newest columns.
     """
-    period = period_of(chosen, columns, now)
-    if chosen.failure is not None:
-        return _of_failure(reader, chosen, period, dialect, now)
-    # Children, and failures that another run continues, are never counted anyway.
-    rest = replace(chosen, workflow=None, workflows=None, status=())
-    rest = replace(rest, children=chosen.children or None, continued=chosen.continued or None)
-    where, values = _other_conditions(rest, dialect)
-    counts = _count(reader, period, chosen, [], [])
+    period = period_of(run_filter, columns, now)
+    if run_filter.failure is not None:
+        return _of_failure(reader, run_filter, period, dialect, now)
+    # `_count` applies the workflow and status itself. It also leaves out children and continued failures, so a filter
+    # that merely excludes those needs no condition.
+    unindexed_filter = replace(run_filter, workflow=None, workflows=None, status=())
+    unindexed_filter = replace(
+        unindexed_filter, children=run_filter.children or None, continued=run_filter.continued or None
+    )
+    where, values = _other_conditions(unindexed_filter, dialect)
+    # This count needs only the index. If there are further conditions, it says how many rows they would have to read.
+    counts = _count(reader, period, run_filter, [], [])
     if where:
         period = _readable_period(period, counts)
-        counts = _count(reader, period, chosen, where, values)
+        counts = _count(reader, period, run_filter, where, values)
     return _histogram_of(period, counts)
 
 
 def _other_conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
-    """Return the SQL conditions of a filter, except for the period.
+    """Return the SQL conditions of a filter and their values, without the conditions on the period.
 
     Raises:
-        InvalidOptionError: it has a text. The number of matches would let a caller guess redacted secrets.
+        InvalidOptionError: the filter searches for text. The number of matches would let a caller guess redacted
+            secrets.
     """
     if filter.text or filter.arguments:
         raise InvalidOptionError(
@@ -97,20 +115,24 @@ def _other_conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list
 
 
 def _count(
-    reader: Reader, period: Period, chosen: Filter, where: list[str], values: list[Any]
+    reader: Reader, period: Period, run_filter: Filter, where: list[str], values: list[Any]
 ) -> dict[tuple[int, str], int]:
-    """Count the ended runs of the chosen workflows and statuses, by column start and status.
+    """Count the ended runs of a filter's workflows and statuses, by the start of their column and their status.
 
-    The runs of one column, status and workflow are adjacent in an index.
+    `where` has further conditions on the run ``r``, and `values` their parameters. The query counts each combination of
+    column, workflow and status separately, because the runs of one combination are adjacent in an index.
     """
-    statuses = tuple(status.value for status in chosen.status or RunStatus)
-    is_selected, names = f"status IN ({', '.join('?' * len(statuses))})", statuses
-    if chosen.workflow is not None:
-        is_selected, names = f"{is_selected} AND workflow = ?", (*statuses, chosen.workflow)
-    if chosen.workflows is not None:
-        is_selected, names = f"{is_selected} AND {one_of('workflow', chosen.workflows)}", (*names, *chosen.workflows)
+    statuses = tuple(status.value for status in run_filter.status or RunStatus)
+    selection_sql, selection_values = f"status IN ({', '.join('?' * len(statuses))})", statuses
+    if run_filter.workflow is not None:
+        selection_sql, selection_values = f"{selection_sql} AND workflow = ?", (*statuses, run_filter.workflow)
+    if run_filter.workflows is not None:
+        selection_sql, selection_values = (
+            f"{selection_sql} AND {one_of('workflow', run_filter.workflows)}",
+            (*selection_values, *run_filter.workflows),
+        )
     # Only fixed text is joined here; the caller's values are bound.
-    ended = " AND ".join(
+    count_sql = " AND ".join(
         (
             "SELECT count(*) FROM runs r WHERE r.workflow = e.workflow AND r.status = e.status AND r.parent IS NULL",
             "r.ended_at >= s.since AND r.ended_at < s.until",
@@ -123,21 +145,22 @@ WITH RECURSIVE spans (since, until) AS (
   UNION ALL SELECT until, until + CAST(? AS bigint) FROM spans WHERE until < CAST(? AS bigint)
 )
 SELECT s.since, e.status, sum(
-  CASE e.status WHEN 'completed' THEN ({ended}) ELSE ({ended} AND coalesce(r.successor, '') = '') END
-) FROM spans s, (SELECT DISTINCT workflow, status FROM ended_runs WHERE {is_selected}) e GROUP BY s.since, e.status
+  CASE e.status WHEN 'completed' THEN ({count_sql}) ELSE ({count_sql} AND coalesce(r.successor, '') = '') END
+) FROM spans s, (SELECT DISTINCT workflow, status FROM ended_runs WHERE {selection_sql}) e GROUP BY s.since, e.status
 """  # noqa: S608
     bounds = (period.start, period.start + period.width, period.width, period.end)
-    rows = reader.rows(sql, (*bounds, *values, *values, *names))
-    return {(since, status): int(number) for since, status, number in rows}
+    # The subquery occurs twice in the SQL, so its values are bound twice.
+    rows = reader.rows(sql, (*bounds, *values, *values, *selection_values))
+    return {(since, status): int(run_count) for since, status, run_count in rows}
 
 
 def _readable_period(period: Period, counts: dict[tuple[int, str], int]) -> Period:
-    """Return the newest columns whose rows can all be read, and at least one."""
-    left = _READ_RUNS
+    """Return the newest columns that together have at most `_READ_RUNS` runs, but at least one column."""
+    remaining_rows = _READ_RUNS
     for column in reversed(range(period.columns)):
         since = period.start + column * period.width
-        left -= sum(counts.get((since, status.value), 0) for status in RunStatus)
-        if left < 0:
+        remaining_rows -= sum(counts.get((since, status.value), 0) for status in RunStatus)
+        if remaining_rows < 0:
             return period.after(min(column + 1, period.columns - 1))
     return period
 
@@ -160,14 +183,20 @@ def _histogram_of(period: Period, counts: dict[tuple[int, str], int]) -> Histogr
     )
 
 
-def _of_failure(reader: Reader, chosen: Filter, period: Period, dialect: Dialect, now: int) -> Histogram:
-    """Count the runs that failed for one reason, in the columns whose failed runs were all read."""
-    found = failures(reader, chosen, period.columns, dialect, now)
-    numbers = found.items[0].columns if found.items else (0,) * period.columns
+def _of_failure(reader: Reader, run_filter: Filter, period: Period, dialect: Dialect, now: int) -> Histogram:
+    """Return the histogram of the runs that failed for the reason in `run_filter.failure`.
+
+    SQL cannot compute reasons, so this relies on `failures`. Columns whose failed runs were not all read are dropped,
+    except for the last column.
+    """
+    grouped = failures(reader, run_filter, period.columns, dialect, now)
+    column_counts = grouped.items[0].columns if grouped.items else (0,) * period.columns
     starts = range(period.start, period.end, period.width)
-    counts = {(start, RunStatus.FAILED.value): number for start, number in zip(starts, numbers, strict=True)}
-    missing = sum(to_datetime(start) < found.start for start in starts)
-    return _histogram_of(period.after(min(missing, period.columns - 1)), counts)
+    counts = {
+        (start, RunStatus.FAILED.value): run_count for start, run_count in zip(starts, column_counts, strict=True)
+    }
+    incomplete_columns = sum(to_datetime(start) < grouped.start for start in starts)
+    return _histogram_of(period.after(min(incomplete_columns, period.columns - 1)), counts)
 
 
 # ------------------------------------------------------------------------- failures
@@ -181,7 +210,14 @@ class _FailedRun(NamedTuple):
 
 
 class _FailureGroup:
-    """The runs that failed for one reason. They are added newest first."""
+    """Accumulates the runs that failed for one reason. They must be added newest first.
+
+    Attributes:
+        reason: the reason, in which the parts that differ between the runs are replaced by a placeholder.
+        first_at, last_at: when the oldest and the newest of the runs ended.
+        examples: the ids of the newest runs.
+        numbers: how many of the runs ended in each column.
+    """
 
     def __init__(self, reason: Reason, workflow: str, last_at: int, columns: int) -> None:
         self.reason, self.workflow = reason, workflow
@@ -214,10 +250,14 @@ class _FailureGroup:
         )
 
 
-def failures(reader: Reader, chosen: Filter, columns: int, dialect: Dialect, now: int) -> Failures:
-    """Group the failed runs of a period by reason. They are those that `retry_many` selects with the same filter."""
-    period = period_of(chosen, columns, now)
-    where, values = _other_conditions(to_retry(chosen), dialect)
+def failures(reader: Reader, run_filter: Filter, columns: int, dialect: Dialect, now: int) -> Failures:
+    """Group the failed runs of a filter's period by reason, the most frequent reason first.
+
+    These are the runs that `retry_many` selects with the same filter. At most the newest `limits.FAILURES` runs are
+    read. If there are more, the `start` of the result is moved forward to where the runs are complete.
+    """
+    period = period_of(run_filter, columns, now)
+    where, values = _other_conditions(to_retry(run_filter), dialect)
     condition = " AND ".join(("r.status = 'failed'", "r.ended_at >= ?", "r.ended_at < ?", *where))
     # Only fixed text is joined here; the caller's values are bound.
     sql = (
@@ -226,20 +266,20 @@ def failures(reader: Reader, chosen: Filter, columns: int, dialect: Dialect, now
     )
     start = period.start
     rows = list(map(_FailedRun._make, reader.rows_for_display(sql, (start, period.end, *values))))
-    if len(rows) > limits.FAILURES:  # omit the oldest run, and with it all runs of its millisecond
+    if len(rows) > limits.FAILURES:  # `start` is a whole millisecond, so drop all runs in that of the extra row
         start = (rows[-1].ended_at // US_PER_MS + 1) * US_PER_MS
         rows = [row for row in rows if row.ended_at >= start]
-    found: dict[str, _FailureGroup] = {}
+    group_by_reason: dict[str, _FailureGroup] = {}
     for run_id, workflow, error, ended_at in rows:
         reason = reason_in(run_id, workflow, error)
-        if chosen.failure in (None, reason.id):
-            if reason.id not in found:
-                found[reason.id] = _FailureGroup(reason, workflow, ended_at, columns)
-            found[reason.id].add(reason, run_id, ended_at, (ended_at - period.start) // period.width)
-    ordered = sorted(found.values(), key=lambda one: (-one.runs, -one.last_at))
+        if run_filter.failure in (None, reason.id):
+            if reason.id not in group_by_reason:
+                group_by_reason[reason.id] = _FailureGroup(reason, workflow, ended_at, columns)
+            group_by_reason[reason.id].add(reason, run_id, ended_at, (ended_at - period.start) // period.width)
+    groups = sorted(group_by_reason.values(), key=lambda group: (-group.runs, -group.last_at))
     return Failures(
         start=to_datetime(start),
         end=to_datetime(period.end),
-        runs=sum(one.runs for one in ordered),
-        items=tuple(one.shown() for one in ordered[: limits.PAGE_SIZE]),
+        runs=sum(group.runs for group in groups),
+        items=tuple(group.shown() for group in groups[: limits.PAGE_SIZE]),
     )

@@ -1,4 +1,9 @@
-"""Says why a run waits for a pause of a queue or workflow, or for slots that only held runs have."""
+"""Explains why a run cannot begin until a person acts, for the `stuck` text of the run's snapshot.
+
+Two causes are covered. The run's queue or workflow may be paused. Or the run is queued under a concurrency limit, and
+every slot belongs to a *held* run: one that is paused or needs an answer, or that only waits for such children. The
+stored name of a limit's queue is `line`, and the query ``places`` returns the runs that have its slots.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +18,9 @@ from osprotocol._store.queries import ALL_ROWS
 from osprotocol._text.status import describe_pause
 
 _NAMED_RUN = re.compile(r"'osp show (\S+)'\Z")
+"""Finds the run id in the hint with which the texts of this module end. Keep the texts and this pattern in step."""
 WITHOUT_NAME = "it waits for a run of another workflow, which is paused or needs an answer"
-"""Replaces a text that names a run, for a person who may not see that run."""
+"""The text that replaces one which names a run, for a viewer who may not see that run."""
 
 
 def describe_queue_pause(reader: Reader, state: RunState) -> str | None:
@@ -26,43 +32,49 @@ def describe_queue_pause(reader: Reader, state: RunState) -> str | None:
 
 
 def describe_held_slots(reader: Reader, state: RunState) -> str | None:
-    """Return why no slot comes free for a queued run by itself; None if one may."""
-    slots = admission.Quotas(reader.rows_for_display).of(state).runs
-    if slots is None or str(state.line).endswith(admission.SIDE):
+    """Explain why no slot will become free for a queued run until a person acts; None if a slot may become free."""
+    slot_count = admission.Quotas(reader.rows_for_display).of(state).runs
+    # A run in a side queue uses the slot of an ancestor, and waits only for the rate limit.
+    if slot_count is None or str(state.line).endswith(admission.SIDE):
         return None
     if _why_all_wait(reader, [key for key, _ in reader.rows_for_display("places", (state.line, 1))]) is None:
-        return None  # the usual answer, from one run
-    holders = [key for key, _ in reader.rows_for_display("places", (state.line, ALL_ROWS))]
-    why = _why_all_wait(reader, holders) if len(holders) >= slots else None
-    return why and f"no slot of its limit comes free, because {why}"
+        return None  # usually the first holder is not held, so the others need not be read
+    holder_keys = [key for key, _ in reader.rows_for_display("places", (state.line, ALL_ROWS))]
+    reason = _why_all_wait(reader, holder_keys) if len(holder_keys) >= slot_count else None
+    return reason and f"no slot of its limit comes free, because {reason}"
 
 
 def _why_all_wait(reader: Reader, keys: list[int]) -> str | None:
-    """Return why the first of some runs is held, or the children that it waits for; None unless all are."""
-    first = None
+    """Return why the first of the runs with these keys is held; None unless every one of them is held."""
+    first_reason = None
     for run in map(reader.load, keys):
-        if run is None or (why := _why_held(reader, run)) is None:
+        if run is None or (reason := _why_held(reader, run)) is None:
             return None
-        first = first or why
-    return first
+        first_reason = first_reason or reason
+    return first_reason
 
 
 def _why_held(reader: Reader, run: RunState) -> str | None:
+    """Explain why a run cannot end until a person acts on it or on its descendants; None if it may end by itself."""
     if hold_on(run) == "pause":
         return f"run {run.id} is paused; see 'osp show {run.id}'"
-    needs_attention = any(one.kind == "attention" for one in run.requests)
+    needs_attention = any(request.kind == "attention" for request in run.requests)
     if needs_attention or hold_on(run) == "request":
-        what = "is cancelling, and its cleanup needs" if run.cancel == "cancelling" else "needs"
-        return f"run {run.id} {what} {'attention' if needs_attention else 'an answer'}; see 'osp show {run.id}'"
+        verb_phrase = "is cancelling, and its cleanup needs" if run.cancel == "cancelling" else "needs"
+        return f"run {run.id} {verb_phrase} {'attention' if needs_attention else 'an answer'}; see 'osp show {run.id}'"
     if (paused := pause_of(reader, run)) is not None:
         return f"{describe_pause(paused.pause.kind, paused.pause.name)}, or see 'osp show {paused.run.id}'"
+    # A run with no event to process, no sleep and no cancel only waits for its children. It is held if they all are.
     if (run.children_moving or run.children_waiting) and not (run.wake or run.wake_at or run.cancel != "none"):
         return _why_all_wait(reader, [key for (key,) in reader.rows_for_display("awaited_children", (run.key,))])
     return None
 
 
 def runs_named_in(stuck: str) -> tuple[list[str], str]:
-    """Return the ids of the other runs in a `stuck` text, and a text that does without them."""
-    if named := _NAMED_RUN.findall(stuck):
-        return named, WITHOUT_NAME
+    """Return the ids of the runs that a `stuck` text names, and a replacement text that names no run.
+
+    The server shows the replacement to a viewer who may not see one of those runs.
+    """
+    if run_ids := _NAMED_RUN.findall(stuck):
+        return run_ids, WITHOUT_NAME
     return deadlocks.runs_named_in(stuck), deadlocks.WITHOUT_NAMES

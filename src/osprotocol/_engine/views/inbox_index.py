@@ -1,11 +1,15 @@
-"""Inboxes: an index of the open requests by the names in them. It finds candidates, and `voter_slot_of` checks each.
+"""Works out which ranges of the table ``inboxes`` to read for a list of open requests.
 
-Triggers maintain the table ``inboxes``, so it also covers what older workers write. A request is listed under
-its approvers, under those to whom it was delegated, and under `_ALL`; if it names nobody or is damaged, under
-`_ANYBODY`. Each entry is there twice: with its workflow, and with `_ANY_WORKFLOW`.
+That table indexes open requests by the names of those who may answer them, so that one person's list does not need a
+scan of all requests. The index only yields candidates, and `voter_slot_of` then checks each. Triggers maintain the
+table, so it also covers what older workers write.
 
-SQL cannot compute `name_key`. It stores a name of plain ASCII in lower case without spaces, and any other name as its
-JSON string. Those spellings are compared here, each once, however many requests have it.
+A request is listed under its approvers, under those to whom it was delegated, and under `_ALL`. If it names nobody or
+is damaged, it is listed under `_ANYBODY`. Each entry exists twice: with its workflow, and with `_ANY_WORKFLOW`.
+
+Names are compared by `name_key`, which the triggers cannot compute in SQL. They store a plain ASCII name in lower case
+without spaces, and any other name as its JSON string, quotes included. This module compares each such quoted name once,
+however many requests have it.
 """
 
 from __future__ import annotations
@@ -23,10 +27,11 @@ _ALL = "ALL"
 _ANYBODY = "ANYBODY"
 _ANY_WORKFLOW = ""
 _KINDS = ("approval", "input", "attention")
+"""The kinds of request that the index has. Waits for messages are not in it."""
 
 
 class Inbox(NamedTuple):
-    """A range of the index, in which requests are in the order of their keys."""
+    """A range of the index: the requests under one name, workflow and kind, in the order of their keys."""
 
     name: str
     workflow: str
@@ -34,44 +39,56 @@ class Inbox(NamedTuple):
 
 
 def is_indexed(filter: RequestFilter) -> bool:
-    """Return whether the inboxes can serve a filter."""
+    """Return whether the index can find the requests that match a filter."""
     return filter.open is True and filter.run_id is None and filter.kind in (None, *_KINDS)
 
 
 def inboxes_for(query: Query, filter: RequestFilter, now: int) -> list[Inbox]:
-    """Return the inboxes that together have every request of a filter."""
+    """Return the inboxes that together contain every request that matches a filter, and possibly others.
+
+    For a filter with a person, these are the inboxes of that person's names and groups, and of the absent users for
+    whom the person is a deputy at `now`.
+    """
     names: Collection[str] = (_ALL,)
-    allowed: Collection[str] | None = None
+    allowed_workflows: Collection[str] | None = None
     if filter.person is not None:
         user = user_called(query, filter.person)
         people, groups = [filter.person], list[str]()
         if user is not None:
-            covered = [user_called(query, name) for (name,) in query("covered_by", user.name, now)]
-            people += [name for one in (user, *covered) if one is not None for name in names_of(query, one)]
+            absent_users = [user_called(query, name) for (name,) in query("covered_by", user.name, now)]
+            people += [
+                name
+                for represented_user in (user, *absent_users)
+                if represented_user is not None
+                for name in names_of(query, represented_user)
+            ]
             groups = [GROUP + group_key(group) for group in user.groups]
-            allowed = () if user.disabled else user.workflows
+            allowed_workflows = () if user.disabled else user.workflows
         names = _spellings(query, {_without_spaces(key) for key in (*map(name_key, people), *groups)})
     return [
         Inbox(name, workflow, kind)
         for kind in (_KINDS if filter.kind is None else (filter.kind,))
-        for workflow in _workflows(filter.workflows, None if kind == "attention" else allowed)
+        # A user's restriction to certain workflows is not applied to attention requests here.
+        for workflow in _workflows(filter.workflows, None if kind == "attention" else allowed_workflows)
         for name in names
     ]
 
 
-def _workflows(chosen: Collection[str] | None, allowed: Collection[str] | None) -> Collection[str]:
-    limits = [set(one) - {_ANY_WORKFLOW} for one in (chosen, allowed) if one is not None]
-    return set.intersection(*limits) if limits else (_ANY_WORKFLOW,)
+def _workflows(requested: Collection[str] | None, allowed: Collection[str] | None) -> Collection[str]:
+    """Return the workflows that are in both collections, where None means all; `_ANY_WORKFLOW` if both are None."""
+    restrictions = [set(workflows) - {_ANY_WORKFLOW} for workflows in (requested, allowed) if workflows is not None]
+    return set.intersection(*restrictions) if restrictions else (_ANY_WORKFLOW,)
 
 
-def _spellings(query: Query, keys: set[str]) -> list[str]:
-    """Return the names in the index that match some people and groups."""
-    quoted = [name for (name,) in query("quoted_inbox_names") if _key_of_quoted(name) in keys]
-    return [_ANYBODY, *filter(str.isascii, keys), *quoted]
+def _spellings(query: Query, name_keys: set[str]) -> list[str]:
+    """Return the names under which the index lists requests for the people and groups with these name keys."""
+    quoted_names = [name for (name,) in query("quoted_inbox_names") if _key_of_quoted(name) in name_keys]
+    return [_ANYBODY, *filter(str.isascii, name_keys), *quoted_names]
 
 
 @lru_cache(maxsize=16_384)
 def _key_of_quoted(name: str) -> str:
+    """Return the name key, without spaces, of a name that the index stores as a JSON string."""
     return _without_spaces(name_key(decode_or(name, str, "")))
 
 

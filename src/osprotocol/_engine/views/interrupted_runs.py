@@ -1,4 +1,8 @@
-"""Finds the interrupted run that a repeated command would otherwise start a second time."""
+"""Finds an interrupted run that has the same input as a run that is about to start.
+
+When a user repeats `osp run` after a crash or Ctrl-C, the command would start the same work a second time.
+`cli/interactive/interrupted.py` calls this module first, and offers to continue the earlier run instead.
+"""
 
 from __future__ import annotations
 
@@ -15,35 +19,56 @@ from osprotocol.workflow import Workflow
 
 
 def find_interrupted(
-    reader: Reader, liveness: Liveness, unfinished: Sequence[RunSnapshot], workflow: Workflow[..., Any], data: bytes
+    reader: Reader,
+    liveness: Liveness,
+    unfinished: Sequence[RunSnapshot],
+    workflow: Workflow[..., Any],
+    input_json: bytes,
 ) -> RunSnapshot | None:
-    """Return the first of some unfinished runs of a workflow that may be interrupted, and has the input `data`."""
+    """Return the first run in `unfinished` that may have been interrupted and has the given input; None if none does.
+
+    Args:
+        reader: the snapshot to read.
+        liveness: says which workers are alive.
+        unfinished: the candidates, which are unfinished runs of `workflow`.
+        workflow: the workflow that is about to start.
+        input_json: the serialized input of the new run.
+    """
     for run in filter(_has_work_to_continue, unfinished):
         state = reader.find(run.id)
-        if state is not None and not _is_undisturbed(state, liveness) and _has_input(reader, state, workflow, data):
+        if (
+            state is not None
+            and not _is_undisturbed(state, liveness)
+            and _has_input(reader, state, workflow, input_json)
+        ):
             return run
     return None
 
 
 def _has_work_to_continue(run: RunSnapshot) -> bool:
-    has_work_behind_it = run.started_at is not None or run.origin is not None
-    return has_work_behind_it and not run.cancelling and not run.damaged
+    """Return whether a run has begun or is a retry or fork, and is neither being cancelled nor damaged."""
+    has_earlier_work = run.started_at is not None or run.origin is not None
+    return has_earlier_work and not run.cancelling and not run.damaged
 
 
 def _is_undisturbed(state: RunState, liveness: Liveness) -> bool:
-    """Return whether the process that began a run surely still executes it.
+    """Return whether the process that first claimed a run is certainly still executing it.
 
-    On PostgreSQL, a killed process looks alive for some seconds. In doubt, the user is asked.
+    On PostgreSQL, a killed process looks alive for a few seconds. This returns False in that case, so the user is
+    asked.
     """
     return state.owner is not None and state.epoch == 1 and liveness.is_surely_alive(state.owner)
 
 
-def _has_input(reader: Reader, state: RunState, workflow: Workflow[..., Any], data: bytes) -> bool:
-    """Compare the inputs as an idempotency key does, so a parameter that has gained a default is no difference."""
-    if state.input_digest == digest_of_input(data):
+def _has_input(reader: Reader, state: RunState, workflow: Workflow[..., Any], input_json: bytes) -> bool:
+    """Return whether a run's stored input is the same as `input_json`.
+
+    The comparison is the one for idempotency keys, so a parameter that has since gained a default makes no difference.
+    """
+    if state.input_digest == digest_of_input(input_json):
         return True
     try:
-        stored = read_input(reader.rows, state.key)
-        return stored is not None and workflow.parameters.is_same(stored, state.input_digest, data)
-    except (InvalidValueError, CorruptDatabaseError):  # today's code could not continue that run
+        stored_json = read_input(reader.rows, state.key)
+        return stored_json is not None and workflow.parameters.is_same(stored_json, state.input_digest, input_json)
+    except (InvalidValueError, CorruptDatabaseError):  # the current code could not continue that run
         return False

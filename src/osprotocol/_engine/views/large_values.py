@@ -1,4 +1,8 @@
-"""Reads the large values of a run."""
+"""Streams a large value from the database in chunks.
+
+A value over 64 KiB is stored once under its SHA-256 digest, split into numbered rows that the SQL calls parts. They are
+unrelated to the parts that steps stream. Each row is read separately, so the whole value is never in memory.
+"""
 
 from __future__ import annotations
 
@@ -14,19 +18,24 @@ from osprotocol.errors import CorruptDatabaseError, ValueNotFoundError
 
 
 async def read_parts(readers: ReaderPool, run: RunState, digest: str) -> AsyncIterator[bytes]:
-    """Yield the JSON of a value part by part, and check it against its digest."""
+    """Yield the JSON of one of a run's large values, chunk by chunk.
+
+    Raises:
+        ValueNotFoundError: the run has no value with this digest.
+        CorruptDatabaseError: the chunks do not match the digest. This is raised after the last chunk.
+    """
     if not await readers.read_small(lambda reader: reader.rows("find_use", (run.key, digest)), needs=()):
         raise ValueNotFoundError(run.id, digest)
-    number, read = 0, sha256()
-    while (found := await readers.read(partial(_read_part, digest, number), needs=())) is not None:
-        read.update(found)
-        yield found
+    number, hasher = 0, sha256()
+    while (chunk := await readers.read(partial(_read_part, digest, number), needs=())) is not None:
+        hasher.update(chunk)
+        yield chunk
         number += 1
-    if read.hexdigest() != digest:
+    if hasher.hexdigest() != digest:
         raise CorruptDatabaseError(f"large value {digest[:12]}", "it is damaged, or was deleted meanwhile")
 
 
 def _read_part(digest: str, number: int, reader: Reader) -> bytes | None:
-    """Return one part of a large value; None after the last."""
-    part: bytes | None = scalar(reader.rows("value_part", (digest, number)))
-    return part
+    """Return the chunk with this number, counted from 0; None after the last chunk."""
+    chunk: bytes | None = scalar(reader.rows("value_part", (digest, number)))
+    return chunk

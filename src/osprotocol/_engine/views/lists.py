@@ -1,7 +1,11 @@
-"""Pages of runs and requests: the list, the search and the inbox. Every name in the SQL is fixed, every value is bound.
+"""Reads pages of runs and of requests, for lists, searches and inboxes, and translates filters into SQL.
 
-Few filters have an index, so a page may have to scan every run that ever existed. It scans in slices, between which
-other queries run and the caller can cancel.
+Few filters have an index, so filling one page may require a scan of every run that was ever stored. The scan therefore
+proceeds in *slices*, which are ranges of row keys. Each slice is a separate read, so other queries can run in between
+and the caller can cancel. The cursor of a page is the key of its last row.
+
+The SQL is assembled from fixed text only, and every value from a caller is bound as a parameter. In the conditions,
+``r`` is the table of runs and ``q`` the table of requests.
 """
 
 from __future__ import annotations
@@ -33,24 +37,28 @@ from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 
 ROWS_AT_ONCE = 10_000
-"""How many rows a slice scans: some hundredths of a second for the slowest filter."""
+"""How many rows a slice has. With the slowest filter, a slice takes a few hundredths of a second."""
 _RUNS_BEFORE = "SELECT min(key), max(key) FROM (SELECT key FROM runs WHERE key < ? ORDER BY key DESC LIMIT ?) s"
+"""Returns the lowest and highest key of the slice just below a key, for a scan from the newest run."""
 INPUTS_AT_ONCE = 1_000
-"""The same for a search of arguments, which ends at the first slice that is older than its period."""
+"""How many rows a slice has in a search of arguments, which reads the input of each run."""
 _NEWEST_START = "SELECT max(created_at) FROM runs WHERE key BETWEEN ? AND ?"
 _RUNS_BETWEEN = "SELECT min(key), max(key) FROM (SELECT key FROM runs WHERE key > ? AND key < ? ORDER BY key LIMIT ?) s"
+"""Returns the lowest and highest key of the first slice between two keys, for a scan from the oldest run."""
 _REQUESTS_AFTER = "SELECT max(key) FROM (SELECT key FROM requests WHERE key > ? ORDER BY key LIMIT ?) s"
 _UNFINISHED = "r.ended_at IS NULL"
 _UNSUCCESSFUL = "r.ended_at IS NOT NULL AND r.status <> 'completed'"
 _OF_WORKFLOW = "r.workflow = ?"
 _NARROW = frozenset((_UNFINISHED, _UNSUCCESSFUL))
-"""Conditions that few runs meet, and that have their own index."""
+"""The conditions that few runs meet and that have their own partial index. A scan with one needs no slices."""
 _FEW = 20_000
-"""A set of so many keys takes some milliseconds to build."""
+"""The largest number of keys that a query selects through a subquery. Such a set takes a few milliseconds to build."""
 _FAILURES_AT_ONCE = 1_000
+"""How many rows are selected at a time when a filter names a failure reason, which is checked in Python."""
 _KEY = RUN_COLUMNS.index("key")
 _key_and_name = itemgetter(_KEY, RUN_COLUMNS.index("workflow"))
 _READ_FOR_REASON = tuple(map(RUN_COLUMNS.index, ("id", "workflow", "error")))
+"""The indexes of the columns that `reason_in` takes."""
 _REQUESTS = ", ".join(f"q.{column}" for column in REQUEST_COLUMNS)
 _BOUNDS = (
     ("started_after", "created_at", ">="),
@@ -58,6 +66,7 @@ _BOUNDS = (
     ("ended_after", "ended_at", ">="),
     ("ended_before", "ended_at", "<"),
 )
+"""For each time bound of `Filter`: its field, the column that it applies to, and the comparison."""
 
 
 class _Listed(NamedTuple):
@@ -68,7 +77,23 @@ class _Listed(NamedTuple):
 
 
 class RunPage:
-    """A page of runs, newest first unless the filter says otherwise. Call `read` until it returns True."""
+    """Collects one page of runs, slice by slice, newest first unless the filter has `oldest_first`.
+
+    Call `read` until it returns True, and then `page`. With `oldest_first`, a cursor has the form ``after-before``, so
+    that all pages share the upper bound of the first.
+
+    Attributes:
+        _runs: the SQL for the columns of a run.
+        _where, _values: the SQL conditions and their parameters.
+        _failure: the id of the failure reason that the runs must have, if any.
+        _after, _before: the keys between which the scan has yet to read, both exclusive.
+        _needs_no_slices: whether an index makes it cheap to query the whole remaining range at once.
+        _keys: an indexed query for the keys of candidates; None if there is none, or once `_narrow` has used it.
+        _is_past: whether all matches may be old, so that it pays to skip ahead to the newest candidate.
+        _found: the matches so far. One more than the limit shows that another page follows.
+        _since: a search of arguments ends at the first slice whose runs were all created before this instant; 0 for no
+            such bound.
+    """
 
     def __init__(self, filter: Filter, limit: int, cursor: str | None, dialect: Dialect) -> None:
         self._limit = page_size(limit)
@@ -87,24 +112,29 @@ class RunPage:
         self._is_searching, self._since = bool(filter.arguments), 0
         if self._is_searching:
             self._needs_no_slices = filter.parent_id is not None
-            # Large inputs are stored apart. A subquery of one value cannot become a join that reads all events.
+            # Preselect the runs whose input contains the fragment, or is a large value, which is stored elsewhere. The
+            # subquery is scalar, so the planner cannot turn it into a join that reads all events.
             may_match = f"{HAS_LARGE_VALUE_SQL} OR {dialect.in_value}"
             self._where.append(f"(SELECT {may_match} FROM journal WHERE run = r.key AND number = 1)")  # noqa: S608
             self._values.append(dialect.pattern_of(self._arguments.fragment))
             if filter.started_after is not None and not self._oldest_first:
                 self._since = from_datetime(filter.started_after)
 
-    def _narrow(self, reader: Reader, keys: str, values: list[Any]) -> None:
-        """If an index has few runs for the filter, scan only those. Otherwise, start at the newest of them."""
-        some = f"SELECT count(*) FROM ({keys} LIMIT {_FEW + 1}) e"  # noqa: S608 - fixed
-        count = scalar(reader.rows(some, values), 0)  # no row at all for a text that cannot be stored
+    def _narrow(self, reader: Reader, keys_sql: str, values: list[Any]) -> None:
+        """Narrow the scan with an indexed query for the keys of candidates.
+
+        If there are few candidates, only those are scanned. Otherwise the scan may at least begin at the newest
+        candidate.
+        """
+        count_sql = f"SELECT count(*) FROM ({keys_sql} LIMIT {_FEW + 1}) e"  # noqa: S608 - fixed
+        count = scalar(reader.rows(count_sql, values), 0)  # there is no row if a value is text that cannot be stored
         if count <= _FEW:
-            self._where.append(f"r.key IN ({keys})")
+            self._where.append(f"r.key IN ({keys_sql})")
             self._values += values
             self._needs_no_slices = True
         elif self._is_past:
-            newest = scalar(reader.rows(f"SELECT max(key) FROM ({keys}) e", values))  # noqa: S608 - fixed
-            self._before = min(self._before, newest + 1)
+            newest_key = scalar(reader.rows(f"SELECT max(key) FROM ({keys_sql}) e", values))  # noqa: S608 - fixed
+            self._before = min(self._before, newest_key + 1)
 
     def read(self, reader: Reader) -> bool:
         """Scan the next slice, and return whether the page is complete."""
@@ -112,25 +142,26 @@ class RunPage:
         bounds = self._next_slice(reader)
         if bounds is None:
             return True
-        first, last = bounds
-        missing = self._limit + 1 - len(self._found)  # one more shows whether another page follows
-        most = self._rows_to_read(missing)
-        rows = self._select(reader, first, last, most)
-        self._add(reader, self._matching(reader, rows, missing))
+        first_key, last_key = bounds
+        missing_count = self._limit + 1 - len(self._found)  # one more shows whether another page follows
+        row_limit = self._rows_to_read(missing_count)
+        rows = self._select(reader, first_key, last_key, row_limit)
+        self._add(reader, self._matching(reader, rows, missing_count))
 
-        is_whole = len(rows) < most
+        # If the query reached its limit, the next call continues within this slice.
+        is_slice_done = len(rows) < row_limit
         if self._oldest_first:
-            self._after = last if is_whole else rows[-1][_KEY]
+            self._after = last_key if is_slice_done else rows[-1][_KEY]
         else:
-            self._before = first if is_whole else rows[-1][_KEY]
-        return len(self._found) > self._limit or (is_whole and self._needs_no_slices)
+            self._before = first_key if is_slice_done else rows[-1][_KEY]
+        return len(self._found) > self._limit or (is_slice_done and self._needs_no_slices)
 
     def _prepare(self, reader: Reader) -> None:
-        """Bound the scan before its first slice."""
+        """Set the bounds of the scan before its first slice. Later calls do nothing."""
         if self._oldest_first and self._before == ALL_ROWS:
-            # All pages end with the run that is the newest now, or a bulk retry would reach its own retries.
-            [(_, newest)] = reader.rows(_RUNS_BEFORE, (ALL_ROWS, 1))
-            self._before = (newest or 0) + 1
+            # Runs that start from now on appear on no page. Otherwise a bulk retry would reach its own retries.
+            [(_, newest_key)] = reader.rows(_RUNS_BEFORE, (ALL_ROWS, 1))
+            self._before = (newest_key or 0) + 1
         if self._keys is not None:
             self._narrow(reader, *self._keys)
             self._keys = None
@@ -149,30 +180,32 @@ class RunPage:
         is_before_period = self._since and scalar(reader.rows(_NEWEST_START, (first, last))) < self._since
         return None if is_before_period else (first, last)
 
-    def _rows_to_read(self, missing: int) -> int:
+    def _rows_to_read(self, missing_count: int) -> int:
         """Return how many rows to select: a whole batch if `_matching` will drop some."""
         if self._is_searching:
             return limits.PAGE_SIZE
-        return missing if self._failure is None else _FAILURES_AT_ONCE
+        return missing_count if self._failure is None else _FAILURES_AT_ONCE
 
-    def _select(self, reader: Reader, first: int, last: int, most: int) -> list[tuple[Any, ...]]:
+    def _select(self, reader: Reader, first_key: int, last_key: int, limit: int) -> list[tuple[Any, ...]]:
+        """Return the rows between two keys, inclusive, that meet the SQL conditions, in the order of the page."""
         condition = " AND ".join(("r.key BETWEEN ? AND ?", *self._where))
         order = "ASC" if self._oldest_first else "DESC"
         # Only fixed text is joined here; the caller's values are bound.
-        sql = f"SELECT {self._runs} FROM runs r WHERE {condition} ORDER BY r.key {order} LIMIT {most}"  # noqa: S608
-        return reader.rows_for_display(sql, (first, last, *self._values))
+        sql = f"SELECT {self._runs} FROM runs r WHERE {condition} ORDER BY r.key {order} LIMIT {limit}"  # noqa: S608
+        return reader.rows_for_display(sql, (first_key, last_key, *self._values))
 
-    def _matching(self, reader: Reader, rows: list[tuple[Any, ...]], most: int) -> list[tuple[Any, ...]]:
+    def _matching(self, reader: Reader, rows: list[tuple[Any, ...]], limit: int) -> list[tuple[Any, ...]]:
         """Apply the filters that SQL cannot: the reason of a failure, and the search of arguments."""
         if self._failure is not None:
             rows = [row for row in rows if self._matches_failure(row)]
         if not self._is_searching:
-            return rows[:most]
+            return rows[:limit]
         reader.prefetch("input_of_run", ((row[_KEY],) for row in rows))
         matching = (row for row in rows if self._arguments.match(reader, *_key_and_name(row)))
-        return list(islice(matching, most))
+        return list(islice(matching, limit))
 
     def _add(self, reader: Reader, rows: list[tuple[Any, ...]]) -> None:
+        """Add the snapshots of these rows to the page, each with the excerpt of its arguments."""
         runs = reader.map(lambda row: _shown_run(reader, row), rows)
         excerpts = self._arguments.excerpts(reader, [*map(_key_and_name, rows)])
         for row, run, excerpt in zip(rows, runs, excerpts, strict=True):
@@ -182,7 +215,7 @@ class RunPage:
         return reason_in(*(row[column] for column in _READ_FOR_REASON)).id == self._failure
 
     def page(self) -> Page[RunSnapshot]:
-        """Return the page."""
+        """Return the collected runs, with the cursor of the next page if there is one."""
         page = _page(self._found, self._limit)
         if self._oldest_first and page.next_cursor is not None:
             return Page(items=page.items, next_cursor=f"{page.next_cursor}-{self._before}")
@@ -190,18 +223,33 @@ class RunPage:
 
 
 def last_prunable_key(reader: Reader, filter: Filter) -> int:
-    """Return a bound for `prunable_keys`, from indexes, so that it does not read all the newer runs."""
-    roots, values = _ended(filter)
-    last_root = reader.rows(f"SELECT coalesce(max(key + 0), 0) FROM ({roots}) e", values)  # noqa: S608 - fixed
+    """Return an upper bound on the keys of the runs that a filter may prune, for `prunable_keys`.
+
+    The bound comes from indexes, and saves `prunable_keys` from scanning all newer runs. It covers the top-level runs
+    that ended in the filter's period, and the ended children of runs that have several chapters.
+    """
+    roots_sql, values = _ended(filter)
+    # The sum keeps the planner from walking the primary key.
+    last_root = reader.rows(f"SELECT coalesce(max(key + 0), 0) FROM ({roots_sql}) e", values)  # noqa: S608 - fixed
+    # The last value is the end of the filter's period.
     return int(max(scalar(last_root, 0), scalar(reader.query("last_child_of_chapters", values[-1]))))
 
 
 def prunable_keys(
     reader: Reader, filter: Filter, dialect: Dialect, after: int, last: int, limit: int, spares_kept: bool = False
 ) -> list[int]:
-    """Return the next keys of the runs that match a filter and may be pruned without a parent.
+    """Return the next keys, in ascending order, of the runs that match a filter and can be pruned on their own.
 
-    A child run may be once its parent has begun a later chapter. `spares_kept` leaves out the runs with ``keep``.
+    These are top-level runs, and child runs whose parent has since begun a later chapter.
+
+    Args:
+        reader: the snapshot to read.
+        filter: selects the runs.
+        dialect: the store's SQL dialect.
+        after: the last key to skip.
+        last: the highest key to consider; see `last_prunable_key`.
+        limit: the maximum number of keys.
+        spares_kept: leave out the runs that have their own retention time, the option ``keep``.
     """
     where, values = conditions(filter, dialect)
     where += ["r.keep_us IS NULL"] if spares_kept else []
@@ -210,17 +258,23 @@ def prunable_keys(
     return [key for (key,) in reader.rows(sql, (after, last, *values))]
 
 
-def count_and_ids(reader: Reader, filter: Filter, dialect: Dialect, also: str, most: int) -> tuple[int, list[str]]:
-    """Return how many runs match a filter and a fixed condition, and the first of their ids."""
+def count_and_ids(
+    reader: Reader, filter: Filter, dialect: Dialect, extra_condition: str, limit: int
+) -> tuple[int, list[str]]:
+    """Return how many runs match a filter and `extra_condition`, and the ids of the oldest `limit` of them.
+
+    `extra_condition` is inserted into the SQL, so it must never contain user input.
+    """
     where, values = conditions(filter, dialect)
-    if keys := _keys(filter):
-        where, values = [*where, f"r.key IN ({keys.sql})"], values + keys.values
-    sql = f"SELECT count(*) OVER (), r.id FROM runs r WHERE {' AND '.join((also, *where))} ORDER BY r.key LIMIT {most}"  # noqa: S608
+    if keys_query := _keys(filter):
+        where, values = [*where, f"r.key IN ({keys_query.sql})"], values + keys_query.values
+    sql = f"SELECT count(*) OVER (), r.id FROM runs r WHERE {' AND '.join((extra_condition, *where))} ORDER BY r.key LIMIT {limit}"  # noqa: S608
     rows = reader.rows_for_display(sql, values)
     return scalar(rows, 0), [run_id for _, run_id in rows]
 
 
 def _shown_run(reader: Reader, row: tuple[Any, ...]) -> RunSnapshot:
+    """Return the snapshot for a row of ``runs``; for a damaged run, a snapshot of what is readable."""
     try:
         return snapshot_in(reader, reader.with_requests(row))
     except CorruptDatabaseError:
@@ -228,33 +282,42 @@ def _shown_run(reader: Reader, row: tuple[Any, ...]) -> RunSnapshot:
 
 
 def _page(listed: Sequence[_Listed], limit: int) -> Page[Any]:
+    """Return the first `limit` entries as a page, with a cursor if there are more entries."""
     next_cursor = str(listed[limit - 1].key) if len(listed) > limit else None
     return Page(items=tuple(entry.shown for entry in listed[:limit]), next_cursor=next_cursor)
 
 
-def _read_cursor(cursor: str | None, first: int) -> int:
-    """Return the row key in a cursor, or `first` without a cursor.
+def _read_cursor(cursor: str | None, default: int) -> int:
+    """Return the row key in a cursor, or `default` if there is no cursor.
 
     Raises:
-        InvalidOptionError: it is not the cursor of a page.
+        InvalidOptionError: the cursor is malformed.
     """
     if cursor is None:
-        return first
+        return default
+    # Any number of up to 18 digits fits into the database's 64-bit integers.
     if not cursor.isascii() or not cursor.isdigit() or len(cursor) > 18:
         raise InvalidOptionError("cursor", f"{cursor[:40]!r} is not valid; use the next_cursor of a page")
     return int(cursor)
 
 
 def conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
-    """Return a filter's SQL conditions on the runs table `r`, and their values. The caller checks the others."""
+    """Return a filter's SQL conditions on the runs table ``r``, and the values for their placeholders.
+
+    The failure reason and the search of arguments cannot be expressed in SQL, so the caller must check those.
+
+    Raises:
+        InvalidOptionError: the filter has too many labels, too long a text, or a time without a time zone.
+    """
     where: list[str] = []
     values: list[Any] = []
-    status = _statuses(filter)
-    if status:
-        where.append(f"r.status IN ({_named(status)})")
-        if not any(one.is_final for one in status):
+    statuses = _statuses(filter)
+    if statuses:
+        where.append(f"r.status IN ({_named(statuses)})")
+        # These conditions follow from the statuses. They are added so that the database uses a partial index.
+        if not any(status.is_final for status in statuses):
             where.append(_UNFINISHED)
-        elif {RunStatus.FAILED, RunStatus.CANCELLED}.issuperset(status):
+        elif {RunStatus.FAILED, RunStatus.CANCELLED}.issuperset(statuses):
             where.append(_UNSUCCESSFUL)
     if filter.workflow is not None:
         where.append(_OF_WORKFLOW)
@@ -272,10 +335,10 @@ def conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
     if filter.text:
         where.append(dialect.mentions)
         values += 3 * [dialect.pattern_of(_searched(filter.text))]
-    for name, column, sign in _BOUNDS:
+    for name, column, operator in _BOUNDS:
         bound = getattr(filter, name)
         if bound is not None:
-            where.append(f"r.{column} {sign} ?")
+            where.append(f"r.{column} {operator} ?")
             values.append(instant_of(name, bound))
     if filter.parent_id is not None:
         where.append("r.parent = (SELECT key FROM runs WHERE id = ?)")
@@ -290,7 +353,10 @@ def conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
 
 
 def one_of(column: str, values: Collection[str]) -> str:
-    """Return the condition that a column has one of some values, with a placeholder for each."""
+    """Return the SQL condition that a column equals one of `values`, with a placeholder for each.
+
+    The caller binds the values. Without any values, the condition is false.
+    """
     return f"{column} IN ({', '.join('?' * len(values))})" if values else "1 = 0"
 
 
@@ -300,7 +366,7 @@ def _statuses(filter: Filter) -> tuple[RunStatus, ...]:
 
 def _named(statuses: Iterable[RunStatus]) -> str:
     """Return statuses as SQL literals, so that the query matches the conditions of partial indexes."""
-    return ", ".join(f"'{one.value}'" for one in statuses)
+    return ", ".join(f"'{status.value}'" for status in statuses)
 
 
 class _Subquery(NamedTuple):
@@ -309,7 +375,10 @@ class _Subquery(NamedTuple):
 
 
 def _keys(filter: Filter) -> _Subquery | None:
-    """Return a query, and its values, for the keys of the runs that may match a filter; None if no index has them."""
+    """Return an indexed query for the keys of all runs that may match a filter; None if no index applies.
+
+    The query may return further runs: of several labels, it uses only the first.
+    """
     if filter.labels:
         name, value = next(iter(filter.labels.items()))
         return _Subquery("SELECT run AS key FROM labels WHERE name = ? AND value = ?", [name, value])
@@ -317,20 +386,21 @@ def _keys(filter: Filter) -> _Subquery | None:
 
 
 def _ended(filter: Filter) -> _Subquery:
-    """Return an indexed query, and its values, for the keys of the runs that ended in the period of a filter."""
-    of_workflow, name = "IN (SELECT workflow FROM ended_runs)", list[Any]()
+    """Return an indexed query for the keys of the top-level runs that ended in a filter's period."""
+    # The index begins with the workflow and the status, so the query lists both even if the filter does not.
+    workflow_sql, workflow_values = "IN (SELECT workflow FROM ended_runs)", list[Any]()
     if filter.workflow is not None:
-        of_workflow, name = "= ?", [filter.workflow]
+        workflow_sql, workflow_values = "= ?", [filter.workflow]
     sql = (
-        f"SELECT key FROM runs WHERE workflow {of_workflow} "  # noqa: S608 - fixed
+        f"SELECT key FROM runs WHERE workflow {workflow_sql} "  # noqa: S608 - fixed
         f"AND status IN ({_named(_statuses(filter) or sorted(FINAL_STATUSES))}) "
         "AND parent IS NULL AND ended_at >= ? AND ended_at < ?"
     )
-    return _Subquery(sql, [*name, *ended_bounds(filter)])
+    return _Subquery(sql, [*workflow_values, *ended_bounds(filter)])
 
 
 def ended_bounds(filter: Filter) -> tuple[int, int]:
-    """Return the instants between which the runs of a filter ended."""
+    """Return a filter's `ended_after` and `ended_before` as instants, with the extreme values for missing bounds."""
     after, before = filter.ended_after, filter.ended_before
     return (
         0 if after is None else instant_of("ended_after", after),
@@ -339,10 +409,10 @@ def ended_bounds(filter: Filter) -> tuple[int, int]:
 
 
 def _searched(text: str, option: str = "text") -> str:
-    """Return a search text as it would be stored.
+    """Return a search text in the form in which texts are stored, where a symbol replaces NUL characters.
 
     Raises:
-        InvalidOptionError: it is too long.
+        InvalidOptionError: the text is too long. The error names `option`.
     """
     if len(text) > limits.SEARCH_CHARACTERS:
         raise InvalidOptionError(option, f"is over the limit SEARCH_CHARACTERS = {limits.SEARCH_CHARACTERS}")
@@ -350,10 +420,10 @@ def _searched(text: str, option: str = "text") -> str:
 
 
 def instant_of(name: str, moment: datetime) -> int:
-    """Return the instant of a filter's option.
+    """Convert the value of the filter option `name` to microseconds since 1970.
 
     Raises:
-        InvalidOptionError: it has no time zone.
+        InvalidOptionError: the value has no time zone.
     """
     try:
         return from_datetime(moment)
@@ -368,7 +438,18 @@ class _RequestRow(NamedTuple):
 
 
 class RequestPage:
-    """A page of requests, oldest first. Call `read` until it returns True."""
+    """Collects one page of requests, slice by slice, oldest first.
+
+    Call `read` until it returns True, and then `page`. Open requests are usually found through `inbox_index.py`.
+
+    Attributes:
+        needs: the queries that `ReaderPool.read` can fetch in advance; None if a read may be too large to share a
+            snapshot with other reads.
+        _inboxes: the ranges of the inbox index to read; None until the first read that uses the index.
+        _after: the key after which the scan continues.
+        _needs_no_slices: whether an index makes it cheap to query the whole remaining range at once.
+        _found: the matches so far. One more than the limit shows that another page follows.
+    """
 
     def __init__(self, filter: RequestFilter, limit: int, cursor: str | None, now: int) -> None:
         self._limit = page_size(limit)
@@ -388,7 +469,8 @@ class RequestPage:
             self._where.append("q.run = (SELECT key FROM runs WHERE id = ?)")
             self._values.append(filter.run_id)
         if filter.workflows is not None:
-            # As an expression, or the database would begin with all runs of these workflows.
+            # The concatenation hides the column from the planner, which would otherwise begin by reading all runs of
+            # these workflows.
             self._where.append(one_of("r.workflow || ''", filter.workflows))
             self._values += filter.workflows
         self._needs_no_slices = filter.open or filter.run_id is not None or not self._where
@@ -396,8 +478,11 @@ class RequestPage:
         needs = [] if filter.person is None else [*needs_of(filter.person, now), ("quoted_inbox_names", ())]
         self.needs = needs if is_indexed(filter) or filter.run_id is not None else None
 
-    def _candidates(self, reader: Reader, last: int) -> list[tuple[Any, ...]]:
-        """Return the next requests that match the filter, except for its person, with run id and workflow."""
+    def _candidates(self, reader: Reader, last_key: int) -> list[tuple[Any, ...]]:
+        """Return the next rows that match the filter, without checking who may answer.
+
+        Each row has the columns of a request, and then the id and workflow of its run.
+        """
         if is_indexed(self._filter):
             if self._inboxes is None:
                 self._inboxes = inboxes_for(reader.query, self._filter, self._now)
@@ -407,32 +492,36 @@ class RequestPage:
             f"SELECT {_REQUESTS}, r.id, r.workflow FROM requests q JOIN runs r ON r.key = q.run "  # noqa: S608 - fixed
             f"WHERE {condition} ORDER BY q.key LIMIT {self._limit + 1}"
         )
-        return reader.rows_for_display(sql, (self._after + 1, last, *self._values))
+        return reader.rows_for_display(sql, (self._after + 1, last_key, *self._values))
 
     def read(self, reader: Reader) -> bool:
         """Scan the next slice, and return whether the page is complete."""
-        last = ALL_ROWS if self._needs_no_slices else scalar(reader.rows(_REQUESTS_AFTER, (self._after, ROWS_AT_ONCE)))
-        if last is None:
+        last_key = (
+            ALL_ROWS if self._needs_no_slices else scalar(reader.rows(_REQUESTS_AFTER, (self._after, ROWS_AT_ONCE)))
+        )
+        if last_key is None:
             return True
         rows = [
             _RequestRow(RequestState._make(columns), run_id, workflow)
-            for *columns, run_id, workflow in self._candidates(reader, last)
+            for *columns, run_id, workflow in self._candidates(reader, last_key)
         ]
-        found = [row for row in rows if row.run_id]
+        # A request whose run no longer exists has no run id.
+        matches = [row for row in rows if row.run_id]
         if self._filter.person is not None:
             person, eligibility_by_workflow = self._filter.person, {}
             query = cache(reader.query)  # the users are the same for each workflow
-            for workflow in {row.workflow for row in found}:
-                states = [row.state for row in found if row.workflow == workflow]
+            for workflow in {row.workflow for row in matches}:
+                states = [row.state for row in matches if row.workflow == workflow]
                 eligibility_by_workflow[workflow] = eligibility_of(
                     query, person, states, self._now, strict=self._filter.strict, workflow=workflow
                 )
-            found = [row for row in found if may_answer(row.state, person, eligibility_by_workflow[row.workflow])]
-        self._found += [_Listed(row.state.key, wire_request(*row)) for row in found]
-        is_whole = len(rows) <= self._limit
-        self._after = last if is_whole else rows[-1].state.key
-        return len(self._found) > self._limit or (is_whole and last == ALL_ROWS)
+            matches = [row for row in matches if may_answer(row.state, person, eligibility_by_workflow[row.workflow])]
+        self._found += [_Listed(row.state.key, wire_request(*row)) for row in matches]
+        # If the query reached its limit, the next call continues within this slice.
+        is_slice_done = len(rows) <= self._limit
+        self._after = last_key if is_slice_done else rows[-1].state.key
+        return len(self._found) > self._limit or (is_slice_done and last_key == ALL_ROWS)
 
     def page(self) -> Page[Request]:
-        """Return the page."""
+        """Return the collected requests, with the cursor of the next page if there is one."""
         return _page(self._found, self._limit)

@@ -1,4 +1,8 @@
-"""Finds a run or a request by its id, or by a unique prefix of it; a run also by its short id."""
+"""Finds the run or request that a user means by a full or abbreviated id.
+
+Either can be named by any unique prefix of its id. A run can also be named by its *short id*, the last characters of
+its id, which the console displays.
+"""
 
 from __future__ import annotations
 
@@ -13,52 +17,57 @@ from osprotocol.errors import AmbiguousRunIdError, OSProtocolError, RequestNotFo
 from osprotocol.protocol.request import Request
 
 Find = Callable[[Reader, str], RunState]
+"""A function like `find_run`. The server passes one that finds only the runs that the user may see."""
 
 
 def find_run(reader: Reader, run_id: str) -> RunState:
-    """Return the run with that id, prefix or short id. A prefix comes first.
+    """Return the run that has this id, id prefix or short id, tried in that order.
 
-    A short id reads all ids, so keep it off the event loop. An index of their ends would slow every start.
+    A lookup by short id scans all ids, so do not call this on the event loop if the id may be a short one. There is no
+    index of the ends of ids, because it would slow down every start.
 
     Raises:
-        RunNotFoundError, AmbiguousRunIdError: nothing matches, or several do.
+        RunNotFoundError: no run matches.
+        AmbiguousRunIdError: several runs match.
     """
-    found = reader.find(run_id)
-    if found is None and run_id:
+    run = reader.find(run_id)
+    if run is None and run_id:
         matches = tuple(match for (match,) in reader.rows("find_ids", (run_id,)))
         if not matches and (ending := id_ending(run_id)):
             matches = tuple(sorted(match for (match,) in reader.rows("find_ids_by_ending", (ending,))))
         if len(matches) > 1:
             raise AmbiguousRunIdError(run_id, matches)
-        found = reader.find(matches[0]) if matches else None
-    if found is None:
+        run = reader.find(matches[0]) if matches else None
+    if run is None:
         raise RunNotFoundError(run_id)
-    return found
+    return run
 
 
 def find_key(reader: Reader, run_id: str) -> int:
     """Return the key of `find_run`, without a round trip for the run's requests."""
+    # On a store without round trips, `prefetch` returns no rows, and `find_run` does the lookup.
     rows = reader.prefetch("load_run_by_id", [(run_id,)])
     return int(rows[0][RUN_KEY]) if rows else find_run(reader, run_id).key
 
 
-def find_each(reader: Reader, names: Sequence[str], find: Find) -> dict[str, RunState | OSProtocolError]:
-    """Return the run, or the error of `find`, for each id or prefix."""
+def find_each(reader: Reader, run_ids: Sequence[str], find: Find) -> dict[str, RunState | OSProtocolError]:
+    """Look up several ids or prefixes with `find`, and return for each one the run or the error that was raised."""
 
-    def find_or_error(name: str) -> RunState | OSProtocolError:
+    def find_or_error(run_id: str) -> RunState | OSProtocolError:
         try:
-            return find(reader, typed_id(name))
+            return find(reader, typed_id(run_id))
         except OSProtocolError as error:
             return error
 
-    return dict(zip(names, reader.map(find_or_error, names), strict=True))
+    return dict(zip(run_ids, reader.map(find_or_error, run_ids), strict=True))
 
 
 def find_request(reader: Reader, request_id: str) -> Request:
-    """Return the request with that id or prefix.
+    """Return the request that has this id or id prefix, in its wire form.
 
     Raises:
-        RequestNotFoundError, AmbiguousRunIdError: nothing matches, or several do.
+        RequestNotFoundError: no request matches.
+        AmbiguousRunIdError: several requests match.
     """
     rows = reader.rows_for_display("request_with_run", (request_id,))
     if not rows and request_id:
@@ -67,9 +76,11 @@ def find_request(reader: Reader, request_id: str) -> Request:
             raise AmbiguousRunIdError(request_id, matches)
         rows = reader.rows_for_display("request_with_run", matches) if matches else []
     for *columns, run_id, workflow in rows:
-        if workflow is not None:  # None if the request has lost its run
+        if workflow is not None:  # it is None if the request's run no longer exists
             request = RequestState._make(columns)
+            # The caller may act on the outcome, so a failover must not be able to undo it.
             if request.status != "open":
                 reader.require_durable()
             return wire_request(request, run_id, workflow)
+    # A request's id is its run's id, a hyphen and a number.
     raise RequestNotFoundError(request_id.rpartition("-")[0], request_id)

@@ -1,4 +1,8 @@
-"""The outlines of many runs in one query. Their snapshots would take several queries for each."""
+"""Reads outlines: brief summaries of runs, with which a parent shows its children.
+
+An `Outline` has a run's title, its status and a few flags. One query returns the outlines of many runs, whereas full
+snapshots would take several queries for each run.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ from osprotocol._values.json import encode
 
 
 def outlines_of(reader: Reader, run_ids: Sequence[str]) -> list[Outline]:
-    """Return the outlines of those of some runs that exist."""
+    """Return the outlines of the runs with these ids, in no particular order. Unknown ids are ignored."""
     return [_outline(row) for row in reader.rows_for_display("outlines_of_runs", (encode(run_ids),))]
 
 
@@ -28,7 +32,7 @@ def newest_child_ids(reader: Reader, run_id: str, limit: int) -> list[str]:
 
 
 def _outline(row: tuple[Any, ...]) -> Outline:
-    run_id, workflow, labels, status, started_at, *facts = row
+    run_id, workflow, labels, status, started_at, *flags = row
     title = str(RunLabels.parse_or_empty(labels).title or "")
     started = None if started_at is None else readable_moment(started_at)
-    return Outline(run_id, workflow, title, status, started, *map(bool, facts))
+    return Outline(run_id, workflow, title, status, started, *map(bool, flags))

@@ -1,4 +1,12 @@
-"""`PartsReader`: reads the parts that a run's steps stream, at one reader's own pace."""
+"""Follows a run as it changes, and reads the parts that its steps stream.
+
+A *part* is a piece of live output that a step sends while it executes, such as a few tokens from a model. Parts are
+stored outside the journal, and deleted soon after their try ends. `RunFollower` is the loop that reads, yields and
+waits, which `stream.py` shares. `PartsReader` uses it to return the parts of the tries in progress.
+
+Parts are numbered within their run, starting at ``epoch * NUMBERS`` for each claim, so a part's number also says under
+which claim it was sent.
+"""
 
 from __future__ import annotations
 
@@ -24,21 +32,24 @@ T = TypeVar("T")
 
 _ROWS_AT_ONCE = 100
 _SOON_S = 0.05
+"""The polling interval right after any activity. It doubles while nothing happens, up to `_LATER_S`."""
 _LATER_S = 0.2
 
 
 def parts_in(data: str, fully: bool | None) -> list[Any]:
-    """Return the parts in a stored list; with `fully`, without the secrets that each one marks."""
+    """Decode a stored JSON list of parts. If `fully` is true, mask what each part's type metadata declares secret."""
     parts: list[Any] = decode(data)
     return list(map(hide, parts, map(mark_of, split_json(data)))) if fully and contains_metadata(data) else parts
 
 
 class RunFollower(ABC, Generic[T]):
-    """Reads a run again whenever it may have new events or parts.
+    """The base of readers that read a run again whenever it may have new events or parts.
+
+    A subclass implements `read`, which also sets the two flags below.
 
     Attributes:
-        has_more: the last read stopped early.
-        is_over: the run has ended, and everything was read.
+        has_more: the last read stopped early, so the next one follows without a wait.
+        is_over: the run has ended, and everything has been read.
     """
 
     def __init__(self, run: RunState) -> None:
@@ -50,10 +61,17 @@ class RunFollower(ABC, Generic[T]):
 
     @abstractmethod
     def read(self, reader: Reader) -> list[T]:
-        """Return what is new since the last call. It follows the rule of `Reader.together`."""
+        """Return the items that are new since the last call.
+
+        The call may be interrupted at a query and repeated, so it must not advance before its last query; see
+        `Reader.together`.
+        """
 
     def load(self, reader: Reader, *needs: Need) -> RunState:
-        """Return the run's state, and fetch `needs`. Call it first: when the run has ended, all its parts are there.
+        """Return the run's state, and fetch the queries in `needs` in the same round trip.
+
+        `read` must call this before it reads parts. If the state says that the run has ended, later queries then see
+        all of the run's parts.
 
         Raises:
             RunNotFoundError: the run was deleted.
@@ -78,28 +96,41 @@ class RunFollower(ABC, Generic[T]):
         listen: Callable[[int, Listener], Callable[[], None]],
         check_open: Callable[[], None],
     ) -> AsyncGenerator[list[T]]:
-        """Yield what is new, and an empty list before each wait. Other processes announce no parts, so this polls."""
+        """Yield batches of new items until the run has ended, with an empty batch before each wait.
+
+        Other processes do not announce the parts that they store, so this polls while another worker owns the run.
+
+        Args:
+            store: knows which worker is this process's own.
+            readers: executes `read`.
+            live: wakes this follower when a step in this process has stored parts.
+            listen: registers a listener for the changes of the run with a key, and returns a function that removes it.
+            check_open: raises if the engine has been closed.
+        """
         live.run_by_wakeup[self._wakeup] = self.key
-        stop = listen(self.key, self._on_update)
+        stop_listening = listen(self.key, self._on_update)
         try:
             while not self.is_over:
                 check_open()
+                # The event is cleared before the read, so that a change during the read is not missed.
                 self._wakeup.clear()
-                found = await readers.read_small(self.read, needs=())
-                if found or not self.has_more:
-                    yield found
-                if found or self.has_more:
+                batch = await readers.read_small(self.read, needs=())
+                if batch or not self.has_more:
+                    yield batch
+                if batch or self.has_more:
                     self._pause_s = _SOON_S
-                    await asyncio.sleep(0)  # or a long stream would block the event loop
+                    await asyncio.sleep(0)  # a local read never suspends, so a long stream would block the event loop
                 elif not self.is_over:
                     await self._wait(must_poll=self._owner not in (None, store.owned.worker_key))
                     self._pause_s = min(2 * self._pause_s, _LATER_S)
         finally:
-            stop()
+            stop_listening()
             del live.run_by_wakeup[self._wakeup]
 
     async def _wait(self, *, must_poll: bool) -> None:
-        # Not `asyncio.timeout`, which the fixture would take for the reader's own deadline.
+        """Wait for a wakeup, or with `must_poll` for at most the polling interval."""
+        # This avoids `asyncio.timeout`, which the pytest fixture would mistake for a deadline of the code that is
+        # reading.
         timer = asyncio.get_running_loop().call_later(self._pause_s, self._wakeup.set) if must_poll else None
         try:
             await self._wakeup.wait()
@@ -109,14 +140,24 @@ class RunFollower(ABC, Generic[T]):
 
 
 class _OpenStream(NamedTuple):
-    """The parts of one try of a step whose end the reader has not seen yet."""
+    """The read position in a try whose end the reader has not seen yet."""
 
-    last: Part  # the newest that was returned
-    sent: int  # how many the try had sent up to that, including those that the reader missed
+    last: Part  # the newest part that was returned
+    sent: int  # how many parts the try had sent up to that one, including those that the reader missed
 
 
 class PartsReader(RunFollower[Part]):
-    """Reads parts from its own cursor. Nothing is retained for it, so a late reader misses the oldest parts."""
+    """Reads the parts of a run's tries at its own pace, beginning with the tries that are in progress.
+
+    Nothing is retained for a reader, so one that is late or slow misses the oldest parts; `Part.missed` says how many.
+    After the last part of a try, it returns a `Part` with `ended`. If `fully` is true, declared secrets are masked.
+
+    Attributes:
+        _last: the number up to which parts have been read.
+        _ended_before: by step position, the number of the last end marker that existed at the first read. Those tries
+            are skipped. It is None before the first read.
+        _open: by step position, the tries of which parts have been returned, but not the end.
+    """
 
     def __init__(self, run: RunState, *, fully: bool = False) -> None:
         super().__init__(run)
@@ -126,39 +167,59 @@ class PartsReader(RunFollower[Part]):
 
     def read(self, reader: Reader) -> list[Part]:
         state = self.load(reader, ("parts_of_run", (self.key, self._last, _ROWS_AT_ONCE)))
-        held_since = (state.epoch + (state.owner is None)) * NUMBERS
+        # The first number of the current claim, or of the next claim if no worker owns the run.
+        first_live_number = (state.epoch + (state.owner is None)) * NUMBERS
         is_rewound = self._last >= (state.epoch + 1) * NUMBERS  # a failover has lost the claim
         if self._ended_before is None or is_rewound:
             self._ended_before = dict(reader.rows("ended_parts", (self.key,)))
-            self._last = held_since - 1
+            self._last = first_live_number - 1
         rows = reader.rows("parts_of_run", (self.key, self._last, _ROWS_AT_ONCE))
-        found = [part for row in rows for part in self._take(*row)]
+        parts = [part for row in rows for part in self._take(*row)]
         self.has_more = len(rows) == _ROWS_AT_ONCE
         if not self.has_more:
             self.is_over = state.is_final
-            found += [self._end(key) for key, (last, _) in list(self._open.items()) if last.number < held_since]
-        return found
+            # A try of an earlier claim is over, even if its worker died before it stored an end marker.
+            parts += [
+                self._end(position)
+                for position, (last, _) in list(self._open.items())
+                if last.number < first_live_number
+            ]
+        return parts
 
-    def _take(self, number: int, key: str, step: str, attempt: int, sent_before: int, data: str | None) -> list[Part]:
-        """Return the parts in a row, and advance the cursor."""
+    def _take(
+        self, number: int, position: str, step: str, attempt: int, sent_before: int, data: str | None
+    ) -> list[Part]:
+        """Return the parts in a row of the query ``parts_of_run``, and advance the read position.
+
+        Args:
+            number: the number of the row's first part.
+            position: the position of the step.
+            step: the name of the step.
+            attempt: the number of the try.
+            sent_before: how many parts the try had sent before this row.
+            data: a JSON list of parts; None for the marker that ends a try. An empty list is a marker for `stream.py`,
+                and is ignored here.
+        """
         assert self._ended_before is not None
         values = [] if data is None else parts_in(data, self._fully)
         self._last = number + max(len(values) - 1, 0)
-        if number <= self._ended_before.get(key, 0) or data == "[]":
+        if number <= self._ended_before.get(position, 0) or data == "[]":
             return []
-        found: list[Part] = []
+        parts: list[Part] = []
         sent = 0
-        if key in self._open:
-            last, sent = self._open[key]
+        if position in self._open:
+            last, sent = self._open[position]
+            # The open try ends with its end marker, or with a row of another try or claim.
             if data is None or last.attempt != attempt or last.number // NUMBERS != number // NUMBERS:
-                found, sent = [self._end(key)], 0
+                parts, sent = [self._end(position)], 0
         missed = sent_before - sent
-        for at, value in enumerate(values, number):
-            found.append(Part(number=at, step=step, key=key, attempt=attempt, data=value, missed=missed))
+        for part_number, value in enumerate(values, number):
+            parts.append(Part(number=part_number, step=step, key=position, attempt=attempt, data=value, missed=missed))
             missed = 0
         if values:
-            self._open[key] = _OpenStream(found[-1], sent_before + len(values))
-        return found
+            self._open[position] = _OpenStream(parts[-1], sent_before + len(values))
+        return parts
 
-    def _end(self, key: str) -> Part:
-        return self._open.pop(key).last.model_copy(update={"data": None, "missed": 0, "ended": True})
+    def _end(self, position: str) -> Part:
+        """Forget the open try at a position, and return the `Part` that reports its end."""
+        return self._open.pop(position).last.model_copy(update={"data": None, "missed": 0, "ended": True})
