@@ -1,4 +1,9 @@
-"""Paused queues and workflows in their wire form, with the workers that do not obey them."""
+"""Reads which queues and workflows are paused, and which workers a pause concerns.
+
+A pause of a queue or workflow is a stored setting that changes no run, so it only works if the workers obey it. Workers
+of the first releases, whose format is `FIRST_FORMAT`, do not know the setting. Each pause is therefore returned with a
+warning for every such worker that may execute the paused runs.
+"""
 
 from __future__ import annotations
 
@@ -13,20 +18,20 @@ from osprotocol.protocol._pauses import PauseInfo, PauseKind
 
 
 def stored_pauses(reader: Reader) -> Pauses:
-    """Return what is paused."""
+    """Return the pauses of queues and workflows as they are stored, without warnings."""
     return Pauses(scalar(reader.rows_for_display("pauses")))
 
 
 def read_pauses(reader: Reader) -> list[PauseInfo]:
-    """Return the paused queues, then the paused workflows, each by name."""
-    found = []
+    """Return the paused queues and then the paused workflows in their wire form, each group sorted by name."""
+    pauses = []
     for pause in stored_pauses(reader).values():
         warnings = tuple(
             f"worker {worker_name(reader, peer)} has an older osprotocol and ignores this pause; stop or upgrade it"
             for peer in workers_of(reader, pause.kind, pause.name)
             if peer.format == FIRST_FORMAT
         )
-        found.append(
+        pauses.append(
             PauseInfo(
                 kind=pause.kind,
                 name=pause.name,
@@ -36,37 +41,50 @@ def read_pauses(reader: Reader) -> list[PauseInfo]:
                 warnings=warnings,
             )
         )
-    return found
+    return pauses
 
 
 def read_pause(reader: Reader, kind: PauseKind, name: str) -> PauseInfo:
-    """Return whether one queue or workflow is paused."""
-    found = (one for one in read_pauses(reader) if (one.kind, one.name) == (kind, name))
-    return next(found, PauseInfo(kind=kind, name=name))
+    """Return the pause of one queue or workflow. If there is no pause, the result has no `paused_at`."""
+    matches = (pause for pause in read_pauses(reader) if (pause.kind, pause.name) == (kind, name))
+    return next(matches, PauseInfo(kind=kind, name=name))
 
 
 def worker_name(reader: Reader, peer: Peer) -> str:
-    """Return a worker's host and process."""
+    """Return a worker's name, which gives its host and process; its id if its row has been deleted."""
     return str(scalar(reader.rows_for_display("worker_name", (peer.key,)), peer.id))
 
 
 def workers_of(reader: Reader, kind: PauseKind, name: str) -> list[Peer]:
-    """Return the workers that may execute the runs of a queue or workflow."""
+    """Return the live workers that may execute the runs of a queue or workflow, except those that are stopping."""
     peers = [peer for peer in map(Peer._make, reader.rows_for_display("living_workers")) if peer.stopped_at is None]
     if kind == "workflow":
         return [peer for peer in peers if _has_workflow(peer, name)]
-    # The first releases know no queues, so other workers say which workflows a queue has.
-    in_queue = {workflow for peer in peers for workflow, one in known_in(peer.accepts).items() if one.queue == name}
+    # Workers of the first releases do not store queues, so the rows of other workers must say which workflows are in
+    # this queue.
+    workflows_in_queue = {
+        workflow
+        for peer in peers
+        for workflow, definition in known_in(peer.accepts).items()
+        if definition.queue == name
+    }
 
     def is_concerned(peer: Peer) -> bool:
         _, served = definitions_in(peer.workflows, peer.accepts)
+        # A recent worker without a list of queues is the worker of a test, which serves all queues.
         has_queue = name in queues_in(peer.queues, peer.accepts) or (peer.queues is None and peer.format > FIRST_FORMAT)
-        return has_queue or any(one.queue == name or workflow in in_queue for workflow, one in served.items())
+        return has_queue or any(
+            definition.queue == name or workflow in workflows_in_queue for workflow, definition in served.items()
+        )
 
     return list(filter(is_concerned, peers))
 
 
 def _has_workflow(peer: Peer, name: str) -> bool:
+    """Return whether a worker may execute a workflow.
+
+    A recent worker may execute any workflow that it has imported, because a start can choose one of its queues.
+    """
     _, served = definitions_in(peer.workflows, peer.accepts)
     return name in served or (peer.format > FIRST_FORMAT and name in known_in(peer.accepts))
 

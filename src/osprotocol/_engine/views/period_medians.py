@@ -1,4 +1,8 @@
-"""The median duration of the runs that a histogram counts, and the median time to answer in the same period."""
+"""Computes the numbers that the console shows beside a histogram of ended runs.
+
+These are the median duration of the runs that the histogram counts, and the median time that people took to answer
+requests in the same period. Both come from a bounded sample if the period is busy, and are then marked as estimates.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +17,13 @@ from osprotocol.protocol.failures import Histogram
 from osprotocol.protocol.run import RunStatus
 
 SAMPLED_RUNS = 2_000
-"""Of more runs, about so many are read."""
+"""If a histogram counts more runs than this, its median comes from a sample of roughly this size."""
 SAMPLED_REQUESTS = 1_000
-"""Only the newest so many decided requests are read."""
+"""How many of the newest answered requests are read."""
 
 
 class Median(NamedTuple):
-    """A median in milliseconds. It `is_estimate` if it comes from a sample."""
+    """A median in milliseconds. `is_estimate` is true if it was computed from a sample."""
 
     ms: int
     is_estimate: bool
@@ -31,80 +35,84 @@ def runs_in(histogram: Histogram) -> int:
 
 
 def median_duration(reader: Reader, histogram: Histogram, workflows: Collection[str] | None) -> Median | None:
-    """Return the median time from start to end of the runs in a histogram; None if none of them has started.
+    """Return the median time from start to end of the runs in a histogram; None if none of them ever started.
 
     Args:
         reader: the snapshot to read.
-        histogram: of all runs of `workflows` that ended in its period. It has no child runs, and no failed or cancelled
-            run that another one continues.
-        workflows: None for all.
+        histogram: must count all runs of `workflows` that ended in its period. Like every histogram, it leaves out
+            child runs, and failed or cancelled runs that a retry or fork continues.
+        workflows: the names of the workflows; None for all.
     """
-    runs = runs_in(histogram)
-    if not runs:
+    run_count = runs_in(histogram)
+    if not run_count:
         return None
-    # The index has `ended_at`, so its last digits choose an even sample of the period before any row is read.
-    # A clock may count in milliseconds, so the stride must share no factor with 1,000.
-    stride = 1 if runs <= SAMPLED_RUNS else (runs // SAMPLED_RUNS) | 1
+    # Sample the runs whose `ended_at` is a multiple of the stride. That spreads the sample evenly over the period, and
+    # the index can test it before any row is read. A clock may tick in whole milliseconds, so the stride must share no
+    # factor with 1,000: it is odd and not a multiple of 5.
+    stride = 1 if run_count <= SAMPLED_RUNS else (run_count // SAMPLED_RUNS) | 1
     if stride % 5 == 0:
         stride += 2
-    lengths = _lengths(reader, histogram, workflows, stride)
-    if not lengths and stride > 1:  # all of them ended at a few instants, as after a bulk action
-        lengths = _lengths(reader, histogram, workflows, 1)
-    median = median_ms(lengths)
-    return None if median is None else Median(median, is_estimate=runs > SAMPLED_RUNS and len(lengths) < runs)
+    durations = _lengths(reader, histogram, workflows, stride)
+    if not durations and stride > 1:  # all runs ended at a few instants, as after a bulk action
+        durations = _lengths(reader, histogram, workflows, 1)
+    median = median_ms(durations)
+    return (
+        None if median is None else Median(median, is_estimate=run_count > SAMPLED_RUNS and len(durations) < run_count)
+    )
 
 
 def _lengths(reader: Reader, histogram: Histogram, workflows: Collection[str] | None, stride: int) -> list[int]:
-    """Return the microseconds that the runs took whose end is a multiple of `stride`."""
-    of_workflows = "1 = 1" if workflows is None else one_of("workflow", workflows)
+    """Return the durations in microseconds of the histogram's runs whose `ended_at` is a multiple of `stride`."""
+    workflow_condition = "1 = 1" if workflows is None else one_of("workflow", workflows)
     # Only fixed text is joined here; the caller's values are bound.
     sql = f"""
 SELECT ended_at - started_at FROM runs
-WHERE workflow IN (SELECT workflow FROM ended_runs WHERE {of_workflows})
+WHERE workflow IN (SELECT workflow FROM ended_runs WHERE {workflow_condition})
 AND status IN ('completed', 'failed', 'cancelled') AND parent IS NULL AND ended_at >= ? AND ended_at < ?
 AND ended_at / CAST(? AS bigint) * CAST(? AS bigint) = ended_at
 AND (status = 'completed' OR coalesce(successor, '') = '') AND started_at IS NOT NULL LIMIT {4 * SAMPLED_RUNS}
 """  # noqa: S608
     start, end = from_datetime(histogram.columns[0].start), from_datetime(histogram.columns[-1].end)
-    return [length for (length,) in reader.rows(sql, (*(workflows or ()), start, end, stride, stride))]
+    return [duration_us for (duration_us,) in reader.rows(sql, (*(workflows or ()), start, end, stride, stride))]
 
 
 class Answers(NamedTuple):
-    """The requests that people have answered since some instant.
+    """How long people took to answer the requests of a period.
 
     Attributes:
-        waits_us_by_workflow: how long each was open.
-        is_sample: whether there may be more than were read.
+        waits_us_by_workflow: for each workflow, how long each of its answered requests was open.
+        is_sample: whether the period may have more answers than were read.
     """
 
     waits_us_by_workflow: dict[str, list[int]]
     is_sample: bool
 
     def median(self, workflows: Collection[str] | None) -> Median | None:
-        """Return the median time to answer in some workflows, or in all; None without answers."""
-        chosen = self.waits_us_by_workflow.keys() if workflows is None else workflows
-        median = median_ms(wait for name in chosen for wait in self.waits_us_by_workflow.get(name, ()))
+        """Return the median time to answer in the given workflows, or in all for None; None if they have no answers."""
+        names = self.waits_us_by_workflow.keys() if workflows is None else workflows
+        median = median_ms(wait for name in names for wait in self.waits_us_by_workflow.get(name, ()))
         return None if median is None else Median(median, self.is_sample)
 
 
 def answers_since(reader: Reader, since: int) -> Answers:
-    """Return the answers since an instant, among the newest decided requests."""
+    """Return the waits of the requests that were answered at or after `since`, among the newest `SAMPLED_REQUESTS`."""
     rows = reader.rows("newest_answers", (SAMPLED_REQUESTS,))
     waits_us_by_workflow: dict[str, list[int]] = {}
     for workflow, opened_at, closed_at in rows:
         if closed_at >= since:
             waits_us_by_workflow.setdefault(workflow, []).append(closed_at - opened_at)
+    # If even the oldest row was answered within the period, the limit has probably cut off further answers.
     is_cut_off = len(rows) == SAMPLED_REQUESTS and rows[-1][-1] >= since
     return Answers(waits_us_by_workflow, is_cut_off)
 
 
 class Figures(NamedTuple):
-    """What the dashboard says beside a histogram.
+    """The numbers that the dashboard shows beside a histogram.
 
     Attributes:
-        duration: of the runs in the histogram.
-        wait: until people answered, in its period.
-        in_progress: how many runs are in progress now.
+        duration: the median duration of the runs in the histogram; None if none of them started.
+        wait: the median time to answer a request since the start of the histogram; None without answers.
+        in_progress: how many runs are in progress at present.
     """
 
     duration: Median | None
@@ -113,12 +121,13 @@ class Figures(NamedTuple):
 
 
 def figures_beside(reader: Reader, histogram: Histogram, workflows: Collection[str] | None) -> Figures:
-    """Return the figures of some workflows, or of all, in one round trip."""
+    """Return the numbers to show beside a histogram of the given workflows, or of all workflows for None."""
     reads: list[Callable[[], Any]] = [
         lambda: median_duration(reader, histogram, workflows),
         lambda: answers_since(reader, from_datetime(histogram.columns[0].start)),
         lambda: reader.rows("count_runs"),
     ]
+    # `map` lets the three reads share one round trip.
     duration, answers, counts = reader.map(lambda read: read(), reads)
     in_progress = sum(
         runs

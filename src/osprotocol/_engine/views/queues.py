@@ -1,4 +1,12 @@
-"""The read model behind Today, the workflow pages, `osp queues`, `osp doctor` and the metrics. It needs no worker."""
+"""Computes the health of each workflow and queue: waiting runs, workers, retries and recent throughput.
+
+This is the read model behind the console's Today and workflow pages, `osp queues`, `osp doctor` and the metrics. It
+reads only the database, so it works when no worker is running.
+
+A *lane* is one workflow in one queue of workers, and becomes one `QueueHealth`. A run is in the queue that its workflow
+*declares*, unless its start *chose* another. A run is *ready* if it waits only for a worker, *limited* if it waits for
+a slot under a limit, and *unserved* if no live worker can execute it.
+"""
 
 from __future__ import annotations
 
@@ -30,10 +38,26 @@ from osprotocol.protocol._pauses import PauseInfo
 from osprotocol.protocol._queues import QueueHealth, Retries, Stopped
 
 _RETRY_TIMES = re.compile(r"\[\d+,(\d+),(\d+),(\d+),")
+"""Matches the start of the column ``retrying``, which is ``[epoch, since, at, until, ...``, and captures the instants.
+
+The query returns only the start, because the error that follows may be long.
+"""
 
 
 class _Group(NamedTuple):
-    """A row of the query ``unfinished_groups``. `key` is its newest run."""
+    """A row of the query ``unfinished_groups``: unfinished runs with the same owner that the same workers can execute.
+
+    Attributes:
+        queue: the queue that their start chose; None for the declared queue.
+        owner: the key of the worker that has claimed them, if any.
+        key: the key of the newest run, which represents the group.
+        runs: how many runs the group has.
+        ready, ready_since: how many wait only for a worker, and since when the oldest of those has waited.
+        limited, limited_since: the same for the runs that wait for a slot under their own limit.
+        moving: how many are neither awaiting nor paused.
+        retrying: how many are retrying after a failure.
+        step_limited, step_limited_since: how many have a step that waits for a limit, and since when.
+    """
 
     workflow: str
     queue: str | None
@@ -51,6 +75,15 @@ class _Group(NamedTuple):
 
 
 class _Retry(NamedTuple):
+    """A run that is retrying. Tuples sort by the time of the latest failure.
+
+    Attributes:
+        failed_at: when its latest try failed.
+        key: the key of the run.
+        since: when the first try of this series failed.
+        next_at: when its next try is due.
+    """
+
     failed_at: int
     key: int
     since: int
@@ -67,7 +100,18 @@ class _AttentionRequest(NamedTuple):
 
 @dataclass(slots=True)
 class _Lane:
-    """What has been found so far about one workflow in one queue."""
+    """The counts that have been collected so far for one workflow in one queue.
+
+    Attributes:
+        ready_by_instant: the numbers of ready runs, by when the oldest run of their group began to wait.
+        limited_by_instant: the same for the runs that wait for their own limit or that of a step.
+        queued_steps: the steps that wait for limits.
+        executing: how many runs live workers own.
+        unserved: how many runs need a worker, but have none that can execute them.
+        is_queue_unserved: the reason for that is the queue, and not an unknown workflow.
+        is_chosen: a start or a schedule has chosen this queue explicitly.
+        ended: a weighted sample of the runs that ended in the last hour.
+    """
 
     ready_by_instant: Counter[int] = field(default_factory=Counter)
     limited_by_instant: Counter[int] = field(default_factory=Counter)
@@ -84,27 +128,45 @@ class _Lane:
 def read_queues(
     reader: Reader, now: int, is_alive: Callable[[int], bool], workflows: Collection[str] | None = None
 ) -> list[QueueHealth]:
-    """Return every workflow with runs, workers, a schedule or a pause, once for each of its queues, sorted by name.
+    """Return the health of each lane, sorted by workflow and queue.
 
-    With `workflows`, return only those.
+    A workflow is included if it has runs, workers, a schedule or a pause.
+
+    Args:
+        reader: the snapshot to read.
+        now: the current instant.
+        is_alive: returns whether the process of the worker with a key is alive.
+        workflows: the workflows to include; None for all.
     """
     reader.fetch(first_needs(now, workflows))
     return _QueueStatusReader(reader, now, is_alive, workflows).read()
 
 
 def first_needs(now: int, workflows: Collection[str] | None) -> list[Need]:
-    """Return the queries with which `read_queues` begins."""
-    always = "living_workers", "code_of_workers", "pauses", "open_attention", "all_schedules"
-    return [("unfinished_groups", (now,)), *((query, ()) for query in always), *_ended_needs(workflows)]
+    """Return the queries with which `read_queues` begins, so that a caller can fetch them together with its own."""
+    fixed_queries = "living_workers", "code_of_workers", "pauses", "open_attention", "all_schedules"
+    return [("unfinished_groups", (now,)), *((query, ()) for query in fixed_queries), *_ended_needs(workflows)]
 
 
 def _ended_needs(workflows: Collection[str] | None) -> list[Need]:
+    """Return the queries for the names of those workflows that have ended runs."""
     if workflows is None:
         return [("ended_workflows", ())]
     return [("ended_workflow", (name,)) for name in workflows]
 
 
 class _QueueStatusReader:
+    """Collects the lanes for one call of `read_queues`.
+
+    Attributes:
+        _wanted: the workflows to include; None for all.
+        _peers: the workers whose rows say that they are alive.
+        _died_at: by key, the last heartbeat of each of those workers whose process is in fact dead.
+        _alive: the other workers in `_peers`.
+        _lanes: the lanes by workflow and queue.
+        _declared: the declared queue of each workflow.
+    """
+
     def __init__(
         self, reader: Reader, now: int, is_alive: Callable[[int], bool], workflows: Collection[str] | None
     ) -> None:
@@ -114,10 +176,15 @@ class _QueueStatusReader:
         self._died_at = {peer.key: peer.seen_at for peer in self._peers if not is_alive(peer.key)}
         self._alive = [peer for peer in self._peers if peer.key not in self._died_at]
         self._lanes = defaultdict[tuple[str, str], _Lane](_Lane)
-        # The newest worker knows the queue of a workflow, and a running one knows better than one that has left.
-        code = [accepts for _, accepts in reader.rows_for_display("code_of_workers")]
-        code += [peer.accepts for peer in self._alive]
-        self._declared = {name: known[name].queue for known in map(known_in, code) for name in self._wanted_in(known)}
+        # Later entries override earlier ones. So the newest worker decides which queue a workflow declares, and a live
+        # worker takes precedence over one that has left.
+        accepts_columns = [accepts for _, accepts in reader.rows_for_display("code_of_workers")]
+        accepts_columns += [peer.accepts for peer in self._alive]
+        self._declared = {
+            name: definitions[name].queue
+            for definitions in map(known_in, accepts_columns)
+            for name in self._wanted_in(definitions)
+        }
 
     def _is_wanted(self, workflow: str) -> bool:
         return self._wanted is None or workflow in self._wanted
@@ -125,28 +192,31 @@ class _QueueStatusReader:
     def _wanted_in(self, names: Collection[str]) -> Collection[str]:
         return names if self._wanted is None else [name for name in self._wanted if name in names]
 
-    def _lane(self, workflow: str, chosen: str | None = None) -> _Lane:
-        lane = self._lanes[workflow, chosen or self._declared.get(workflow, DEFAULT_QUEUE)]
-        lane.is_chosen |= chosen is not None
+    def _lane(self, workflow: str, chosen_queue: str | None = None) -> _Lane:
+        lane = self._lanes[workflow, chosen_queue or self._declared.get(workflow, DEFAULT_QUEUE)]
+        lane.is_chosen |= chosen_queue is not None
         return lane
 
     def read(self) -> list[QueueHealth]:
         reader, pauses = self._reader, read_pauses(self._reader)
+        # This comes first, because it may learn a workflow's declared queue from the labels of a run.
         self._add_unfinished()
         self._add_schedules()
-        names = [name for need in _ended_needs(self._wanted) for (name,) in reader.rows_for_display(*need)]
-        for run in read_ended(reader, names, self._now, 1):
+        workflows = [workflow for need in _ended_needs(self._wanted) for (workflow,) in reader.rows_for_display(*need)]
+        for run in read_ended(reader, workflows, self._now, 1):
             self._lane(run.workflow, run.queue).ended.append(run)
         for peer in self._peers:
             selected, _ = definitions_in(peer.workflows, peer.accepts)
-            names += self._wanted_in(selected)
-        for name in names:
-            self._lane(name)
+            workflows += self._wanted_in(selected)
+        # A workflow with ended runs or with a worker is listed even if it has nothing to do.
+        for workflow in workflows:
+            self._lane(workflow)
         self._add_paused(pauses)
         lanes = sorted((workflow, queue) for workflow, queue in self._lanes if self._is_wanted(workflow))
         return reader.map(lambda lane: self._shown(*lane, pauses), lanes)
 
     def _add_schedules(self) -> None:
+        """Create a lane for each schedule, and count a tick that is due as a ready run."""
         for schedule in map(Schedule._make, self._reader.rows("all_schedules")):
             lane = self._lane(schedule.workflow, decode_or(schedule.options, dict, {}).get("queue"))
             if schedule.next_at is not None and schedule.next_at <= self._now:
@@ -155,14 +225,14 @@ class _QueueStatusReader:
     def _add_paused(self, pauses: list[PauseInfo]) -> None:
         for name in (pause.name for pause in pauses if pause.kind == "workflow"):
             self._lane(name)
-        for queue in {one.name for one in pauses if one.kind == "queue"} - {queue for _, queue in self._lanes}:
+        for queue in {pause.name for pause in pauses if pause.kind == "queue"} - {queue for _, queue in self._lanes}:
             self._lane("", queue)
 
     def _add_unfinished(self) -> None:
-        rows = self._reader.rows_for_display
-        groups = list(map(_Group._make, rows("unfinished_groups", (self._now,))))
+        read_rows = self._reader.rows_for_display
+        groups = list(map(_Group._make, read_rows("unfinished_groups", (self._now,))))
         groups = [group for group in groups if self._is_wanted(group.workflow)]
-        self._reader.prefetch("load_run", ((one.key,) for one in groups if one.owner is None))
+        self._reader.prefetch("load_run", ((group.key,) for group in groups if group.owner is None))
         for group in groups:
             if group.owner is None:
                 with suppress(CorruptDatabaseError):  # lists and `osp doctor` report the damage
@@ -173,6 +243,7 @@ class _QueueStatusReader:
             self._add_queued_steps()
 
     def _count(self, group: _Group) -> None:
+        """Add the waiting and executing runs of a group to their lane."""
         lane = self._lane(group.workflow, group.queue)
         if group.limited_since is not None:
             lane.limited_by_instant[group.limited_since] += group.limited
@@ -180,7 +251,7 @@ class _QueueStatusReader:
             lane.limited_by_instant[group.step_limited_since] += group.step_limited
         if group.ready_since is not None:
             lane.ready_by_instant[group.ready_since] += group.ready
-        if group.owner in self._died_at:  # even if nobody has released its runs yet
+        if group.owner in self._died_at:  # a dead worker's runs count as ready, even before they are released
             lane.ready_by_instant[self._died_at[group.owner]] += group.runs
         elif group.owner is not None:
             lane.executing += group.runs
@@ -190,20 +261,23 @@ class _QueueStatusReader:
             self._lane(workflow, queue).queued_steps.append(QueuedSteps(steps, since, LimitState._make(limit)))
 
     def _add_troubled(self, *, has_retries: bool) -> None:
-        rows = self._reader.rows_for_display
-        for workflow, queue, key, paused_us, text in rows("retrying_runs") if has_retries else ():
-            if found := _RETRY_TIMES.match(text):
-                since, failed_at, until = map(int, found.groups())
+        """Add the runs that are retrying, and the open attention requests, to their lanes."""
+        read_rows = self._reader.rows_for_display
+        for workflow, queue, key, paused_us, retrying_json in read_rows("retrying_runs") if has_retries else ():
+            if match := _RETRY_TIMES.match(retrying_json):
+                since, failed_at, until = map(int, match.groups())
                 self._lane(workflow, queue).retries.append(_Retry(failed_at, key, since, until + paused_us))
-        for workflow, queue, opened_at, request_id, key in rows("open_attention"):
+        for workflow, queue, opened_at, request_id, key in read_rows("open_attention"):
             if workflow is not None:
                 self._lane(workflow, queue).attention.append(_AttentionRequest(opened_at, request_id, key))
 
     def _find_workers(self, group: _Group) -> None:
+        """Count the runs of an unclaimed group as unserved if no live worker can execute its newest run."""
         run = self._load(group.key)
         if run is None or any(peer.definition_for(run, self._load) for peer in self._alive):
             return
         if group.queue is None:
+            # If no worker has ever had the workflow, use the queue that it declared when the run started.
             declared_queue = RunLabels.parse_or_empty(run.labels).declared_queue
             self._declared.setdefault(run.workflow, declared_queue or DEFAULT_QUEUE)
         lane = self._lane(group.workflow, group.queue)
@@ -211,6 +285,7 @@ class _QueueStatusReader:
         lane.is_queue_unserved |= group.moving > 0 and unserved_queue(self._reader, run) is not None
 
     def _shown(self, workflow: str, queue: str, pauses: list[PauseInfo]) -> QueueHealth:
+        """Return the wire form of a lane."""
         lane, now = self._lanes[workflow, queue], self._now
         is_declared = queue == self._declared.get(workflow, DEFAULT_QUEUE)
         workers = (
@@ -230,31 +305,36 @@ class _QueueStatusReader:
             executing=lane.executing,
             retrying=self._retries(lane.retries),
             stopped=self._stopped(lane.attention) if lane.attention else None,
-            pauses=tuple(one for one in pauses if one.name == (queue if one.kind == "queue" else workflow)),
+            pauses=tuple(pause for pause in pauses if pause.name == (queue if pause.kind == "queue" else workflow)),
             workers=tuple(peer.id for peer in workers if peer.takes_runs(now)),
             unserved=lane.unserved,
             is_queue_unserved=lane.is_queue_unserved,
             completed_last_hour=count_of(lane.ended, "completed"),
             failed_last_hour=count_of(lane.ended, "failed"),
-            median_ms=median_ms(one.length_us for one in lane.ended if one.status == "completed"),
+            median_ms=median_ms(run.length_us for run in lane.ended if run.status == "completed"),
         )
 
     def _retries(self, retries: list[_Retry]) -> Retries | None:
+        """Summarize a lane's retrying runs, with the latest failure as an example; None if no failure can be read."""
         for newest in sorted(retries, reverse=True):
-            with suppress(CorruptDatabaseError):  # show the failure before it
-                if (run := self._load(newest.key)) and (last := retrying_of(run)):
+            with suppress(CorruptDatabaseError):  # fall back to the next most recent failure
+                if (run := self._load(newest.key)) and (last_failure := retrying_of(run)):
                     return Retries(
                         runs=len(retries),
-                        since=to_datetime(min(one.since for one in retries)),
-                        longest_ms=max(0, *(min(self._now, one.next_at) - one.since for one in retries)) // US_PER_MS,
-                        next_at=to_datetime(min(one.next_at for one in retries)),
+                        since=to_datetime(min(retry.since for retry in retries)),
+                        longest_ms=max(0, *(min(self._now, retry.next_at) - retry.since for retry in retries))
+                        // US_PER_MS,
+                        next_at=to_datetime(min(retry.next_at for retry in retries)),
                         run_id=run.id,
-                        last=last,
+                        last=last_failure,
                     )
         return None
 
     def _stopped(self, attention: list[_AttentionRequest]) -> Stopped:
-        since, newest = min(attention).opened_at, max(attention).id
-        [request] = map(RequestState._make, self._reader.rows_for_display("request_by_id", (newest,)))
-        runs = len({opened.run for opened in attention})
-        return Stopped(runs=runs, since=to_datetime(since), run_id=newest.rpartition("-")[0], reason=request.prompt)
+        """Summarize a lane's open attention requests, with the newest as an example."""
+        since, newest_id = min(attention).opened_at, max(attention).id
+        [request] = map(RequestState._make, self._reader.rows_for_display("request_by_id", (newest_id,)))
+        run_count = len({opened.run for opened in attention})
+        return Stopped(
+            runs=run_count, since=to_datetime(since), run_id=newest_id.rpartition("-")[0], reason=request.prompt
+        )

@@ -1,4 +1,8 @@
-"""What the console shows of schedules beyond their wire form, in three queries however many there are."""
+"""Reads the facts about schedules that the console shows in addition to `ScheduleInfo`.
+
+They are each schedule's last run, and what would happen if someone *triggered* the schedule, which starts a run by
+hand. Reading them takes three queries, however many schedules there are.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +22,13 @@ from osprotocol.workflow import known_workflows
 
 
 class ScheduleDetails(NamedTuple):
-    """The last run of a schedule, and what a trigger would do now.
+    """The last run of a schedule, and what a trigger would do at present.
 
     Attributes:
-        last_run: as its own row describes it, so without its requests and children.
-        overlapped_run: the id of the run that would prevent a trigger (``skip``), or that a trigger would cancel.
+        last_run: a snapshot made from the run's row alone, so without its requests and children. It is None if the
+            schedule has started no run, or that run was deleted.
+        overlapped_run: the id of the unfinished run that would prevent a trigger (if the overlap policy is ``skip``),
+            or that a trigger would cancel; None if there is no such run.
         is_startable: whether this process has the workflow's code, and can compute the schedule's times.
     """
 
@@ -54,6 +60,7 @@ def read_schedule_details(reader: Reader, now: int) -> dict[str, ScheduleDetails
 
 
 def _snapshot(state: RunState) -> RunSnapshot:
+    """Return a run's snapshot without further queries; for a damaged run, a snapshot of what is readable."""
     try:
         return snapshot_of(state)
     except CorruptDatabaseError:

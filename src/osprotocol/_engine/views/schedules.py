@@ -1,4 +1,9 @@
-"""Schedules in their wire form, with any problem that keeps one from starting its runs."""
+"""Converts schedules to their wire form, and diagnoses why a schedule does not start its runs.
+
+A *tick* is an instant at which a schedule is due. A schedule is *overdue* if no worker has handled its next tick in
+time. Under the overlap policy ``skip``, a tick is *skipped* while an earlier run is unfinished, and a schedule is
+*blocked* if that has happened repeatedly and the run has still not ended.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +21,11 @@ from osprotocol._values.json import decode
 from osprotocol.protocol.schedule import Overlap, ScheduleInfo
 
 _NEXT_TICKS = 5
+"""How many upcoming ticks are listed."""
 _OVERDUE_US = 5 * US_PER_S
+"""How long after its tick a schedule counts as overdue."""
 _REPEATED_SKIPS = 2
+"""How many ticks in a row must have been skipped before a schedule counts as blocked."""
 
 
 def all_schedules(reader: Reader, now: int) -> list[ScheduleInfo]:
@@ -32,17 +40,28 @@ def info_of(reader: Reader, schedule: Schedule, now: int) -> ScheduleInfo:
 
 def _infos_of(reader: Reader, schedules: Sequence[Schedule], now: int) -> list[ScheduleInfo]:
     """Return schedules in their wire form. Explaining their problems takes at most two queries for all of them."""
-    served: set[str] = set()
+    served_workflows: set[str] = set()
     if any(_overdue_at(schedule, now) is not None for schedule in schedules):
         for peer in map(Peer._make, reader.rows_for_display("living_workers")):
-            served.update(codes_in(peer.workflows))
-    skipped_for = [run_id for run_id in map(_repeatedly_skipped_for, schedules) if run_id is not None]
-    outlines = outlines_of(reader, skipped_for) if skipped_for else []
-    unfinished = {outline.id for outline in outlines if not outline.has_ended}
-    return [_info(schedule, now, served, _repeatedly_skipped_for(schedule) in unfinished) for schedule in schedules]
+            served_workflows.update(codes_in(peer.workflows))
+    blocking_ids = [run_id for run_id in map(_repeatedly_skipped_for, schedules) if run_id is not None]
+    outlines = outlines_of(reader, blocking_ids) if blocking_ids else []
+    unfinished_ids = {outline.id for outline in outlines if not outline.has_ended}
+    return [
+        _info(schedule, now, served_workflows, _repeatedly_skipped_for(schedule) in unfinished_ids)
+        for schedule in schedules
+    ]
 
 
-def _info(schedule: Schedule, now: int, served: Collection[str], is_blocked: bool) -> ScheduleInfo:
+def _info(schedule: Schedule, now: int, served_workflows: Collection[str], is_blocked: bool) -> ScheduleInfo:
+    """Build the wire form of one schedule.
+
+    Args:
+        schedule: the stored schedule.
+        now: the current instant.
+        served_workflows: the workflows that live workers have selected. It is needed only if the schedule is overdue.
+        is_blocked: whether the run for which it has repeatedly skipped ticks is still unfinished.
+    """
     ticks, error = list[int](), schedule.error
     overdue_at = _overdue_at(schedule, now)
     if schedule.next_at is not None:
@@ -50,7 +69,7 @@ def _info(schedule: Schedule, now: int, served: Collection[str], is_blocked: boo
             ticks = list(islice(schedule.timing.after(max(now, schedule.settled_at)), _NEXT_TICKS))
         except Exception as raised:  # noqa: BLE001 - one schedule must not hide the others
             error = describe(raised)
-    problem = None if schedule.paused_at else _problem(schedule, error, overdue_at is not None, served)
+    problem = None if schedule.paused_at else _problem(schedule, error, overdue_at is not None, served_workflows)
     return ScheduleInfo(
         name=schedule.name,
         workflow=schedule.workflow,
@@ -75,35 +94,45 @@ def _info(schedule: Schedule, now: int, served: Collection[str], is_blocked: boo
 
 
 def split_schedule_problem(problem: str) -> tuple[str, str]:
-    """Return the state in the `problem` of a schedule, such as ``is overdue``, and its cause."""
+    """Split the `problem` of a schedule into its state, such as ``is overdue``, and its cause."""
     state, _, cause = problem.partition(": ")
     return state, cause
 
 
-def _problem(schedule: Schedule, error: str | None, is_overdue: bool, served: Collection[str]) -> str | None:
+def _problem(schedule: Schedule, error: str | None, is_overdue: bool, served_workflows: Collection[str]) -> str | None:
+    """Describe why a schedule does not start its runs; None if it has no problem.
+
+    Each text must have the form ``state: cause``, on which `split_schedule_problem` relies.
+    """
     if not is_overdue:
         return None if error is None else f"cannot start its runs: {error}"
-    if schedule.workflow not in served:
+    if schedule.workflow not in served_workflows:
         return f"is overdue: no running worker has workflow {schedule.workflow}; start one, or delete the schedule"
     return f"is overdue: {error or 'its workers do not start it; see their logs'}"
 
 
 def _overdue_at(schedule: Schedule, now: int) -> int | None:
+    """Return the tick for which a schedule is overdue; None if it is not overdue."""
     return schedule.next_at if schedule.next_at is not None and schedule.next_at < now - _OVERDUE_US else None
 
 
 def _repeatedly_skipped_for(schedule: Schedule) -> str | None:
+    """Return the id of the run because of which a schedule has skipped several ticks in a row; otherwise None."""
     return schedule.skipped_for if schedule.skipped_in_a_row >= _REPEATED_SKIPS else None
 
 
 def skipping_since(reader: Reader) -> dict[str, int]:
-    """Return, by schedule, the first of its newest ticks if these were skipped."""
+    """Return by name, for each schedule whose latest ticks were skipped, the instant of the first of those ticks."""
     schedules = map(Schedule._make, reader.rows("all_schedules"))
-    return {one.name: tick for one in schedules if (tick := _first_skipped(reader, one)) is not None}
+    return {schedule.name: tick for schedule in schedules if (tick := _first_skipped(reader, schedule)) is not None}
 
 
 def _first_skipped(reader: Reader, schedule: Schedule) -> int | None:
-    """Return the first of a schedule's newest ticks that were all skipped."""
+    """Return the first tick of a schedule's current series of skipped ticks.
+
+    That instant is not stored, so it is computed as the first tick after the schedule's last run was created. The
+    result is None if the schedule is not skipping, is paused, or has an error.
+    """
     if not schedule.skipped_in_a_row or schedule.paused_at is not None or schedule.error is not None:
         return None
     run = reader.find(schedule.run or "") or reader.find(schedule.skipped_for or "")

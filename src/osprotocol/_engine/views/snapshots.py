@@ -1,4 +1,11 @@
-"""Updates and snapshots of runs, built only when they are read."""
+"""Builds the snapshots of runs, and the updates that listeners receive when a run changes.
+
+A `RunSnapshot` is the public view of a run. Besides the run's own row, it says which worker has the run, what the run
+and its descendants wait for, and why the run is *stuck*, which means that it cannot continue until someone intervenes.
+That takes several queries, so a `StoredUpdate` builds its snapshot only when a listener reads it.
+
+The queue of a limit is stored as `line`, and the query ``places`` returns the runs that have its slots.
+"""
 
 from __future__ import annotations
 
@@ -29,15 +36,17 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
 _COUNTED_AHEAD = 1_000
-"""A run's position in its queue is counted up to here: the cost grows with the length of the queue."""
+"""Up to how many runs ahead of a queued run are counted. The cost of counting grows with the length of the queue."""
 
 
 class StoredUpdate(Update):
-    """A change of a run, as its listeners receive it.
+    """The embedded engine's `Update`: the new state of a run, and the events that led to it.
 
     Attributes:
-        is_damaged: the record of its result is damaged; the rest of the run can still be read.
-        records: the `events` as they are stored.
+        state: the run's stored state after the change.
+        records: the events of the change as they are stored; `events` returns their wire form.
+        is_damaged: the record of the run's result is damaged. The rest of the run can still be read.
+        _kept: the snapshot, if `keep` or `preload` has read it in advance.
     """
 
     __slots__ = ("_kept", "_reader", "is_damaged", "records", "state")
@@ -55,7 +64,10 @@ class StoredUpdate(Update):
                     break
 
     def keep(self, reader: Reader) -> None:
-        """Read and cache the snapshot now, and use another reader for all later reads."""
+        """Read and cache the snapshot with the current reader, and use `reader` for all later reads.
+
+        Call this on an update that was made with a pooled reader, before that reader returns to its pool.
+        """
         self._kept, self._reader = self.read(), reader
 
     async def preload(self, readers: ReaderPool) -> None:
@@ -71,13 +83,18 @@ class StoredUpdate(Update):
         return snapshot_in(self._reader, self.state.but(error=self._reader.error_of(self.state)))
 
     def requests(self) -> list[Request]:
-        to_people = [one for one in self.state.requests if one.is_open and one.topic is None]  # programs send messages
-        found = [wire_request(one, self.run_id, self.state.workflow) for one in to_people]
-        # An open request has an answer only after a worker rejected it, so this rarely reads anything.
-        return [with_whole_value(self._reader, one) if whole_bytes(one) else one for one in found]
+        # A request with a topic waits for a message from a program, and is not shown to people.
+        requests_to_people = [request for request in self.state.requests if request.is_open and request.topic is None]
+        wire_requests = [wire_request(request, self.run_id, self.state.workflow) for request in requests_to_people]
+        # Only an answer can be a large value. An open request has an answer only after a worker has rejected it, so
+        # this rarely reads anything.
+        return [
+            with_whole_value(self._reader, request) if whole_bytes(request) else request for request in wire_requests
+        ]
 
     def attention_below(self) -> list[tuple[str, str, str]]:
-        # Searched upward from the few such requests: the run may have thousands of children, and an update for each.
+        # The query searches upward from the few open attention requests, and not downward from this run. The run may
+        # have thousands of children, and get an update for each.
         return (
             self._reader.rows_for_display("attention_below", (self.state.key,)) if self.state.children_waiting else []
         )
@@ -87,7 +104,7 @@ class StoredUpdate(Update):
 
 
 def whole_update(reader: Reader, state: RunState) -> StoredUpdate:
-    """Return the current state of a run, with its result if it has one."""
+    """Return an update that describes a run's current state, including its result if it has completed."""
     update = StoredUpdate(reader, state)
     if state.status is RunStatus.COMPLETED:
         try:
@@ -98,7 +115,10 @@ def whole_update(reader: Reader, state: RunState) -> StoredUpdate:
 
 
 def with_whole_value(reader: Reader, holder: Holder) -> Holder:
-    """Return an event, step or request with its large value instead of the preview."""
+    """Return a copy of an event, step or request in which the full large value replaces its preview.
+
+    If the value is damaged, the copy reports the damage instead.
+    """
     assert holder.large is not None, "only for holders of a large value"
     try:
         return with_value(holder, decode(data := reader.value(holder.large.digest)))._with_annex_of(data)
@@ -107,10 +127,14 @@ def with_whole_value(reader: Reader, holder: Holder) -> Holder:
 
 
 def snapshot_in(reader: Reader, state: RunState) -> RunSnapshot:
-    """Return the snapshot of a run, with its worker and why it may be stuck; of a damaged run, what is readable."""
+    """Return the full snapshot of a run, including its worker, its waits and why it is stuck.
+
+    For a damaged run, return a snapshot of what is readable.
+    """
     if admission.is_queued(state):
-        holders = ("places", (state.line, 1)), ("holder_without_children", (state.line,))
-        reader.fetch([*holders, ("count_before", _place_of(state)), ("pauses", ())])
+        # Fetch in one round trip what the calls below read for a queued run.
+        holder_queries = ("places", (state.line, 1)), ("holder_without_children", (state.line,))
+        reader.fetch([*holder_queries, ("count_before", _place_of(state)), ("pauses", ())])
     try:
         limit_waits = limit_waits_of(reader, state)
         return snapshot_of(
@@ -124,19 +148,23 @@ def snapshot_in(reader: Reader, state: RunState) -> RunSnapshot:
 
 
 def _place_of(state: RunState) -> tuple[object, ...]:
+    """Return the arguments of the query ``count_before``, which counts the runs ahead of a queued run."""
     return state.line, *admission.queue_order(state), _COUNTED_AHEAD + 1
 
 
 def waiting_for_slot(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
-    """Return the wait of a queued run: which run holds a slot, and how many runs are ahead of it."""
+    """Return the wait of a run that is queued under a limit; an empty tuple for any other run.
+
+    The wait names a run that has a slot, and says how many runs are ahead in the queue.
+    """
     if not admission.is_queued(state):
         return ()
     holders = reader.rows_for_display("places", (state.line, 1))
-    [(before,)] = reader.rows_for_display("count_before", _place_of(state))
-    ahead = before if before <= _COUNTED_AHEAD else f"over {_COUNTED_AHEAD}"
-    prompt = f"{ahead} ahead in line" if before else "next in line"
-    holder = next((run_id for _, run_id in holders), None)
-    return (Waiting(kind="place", since=to_datetime(state.created_at), run_id=holder, prompt=prompt),)
+    [(runs_ahead,)] = reader.rows_for_display("count_before", _place_of(state))
+    count_text = runs_ahead if runs_ahead <= _COUNTED_AHEAD else f"over {_COUNTED_AHEAD}"
+    prompt = f"{count_text} ahead in line" if runs_ahead else "next in line"
+    holder_id = next((run_id for _, run_id in holders), None)
+    return (Waiting(kind="place", since=to_datetime(state.created_at), run_id=holder_id, prompt=prompt),)
 
 
 def _worker_name(reader: Reader, key: int | None) -> str | None:
@@ -145,23 +173,30 @@ def _worker_name(reader: Reader, key: int | None) -> str | None:
 
 
 def _stuck(reader: Reader, state: RunState) -> str | None:
-    """Return why a run cannot continue by itself: a hung thread, a pause, a deadlock, or no worker for it."""
+    """Explain why a run cannot continue by itself, with advice for the user; None if the run is not stuck.
+
+    The causes are a thread that outlives its step, starvation that a worker has reported, a deadlock on limits, a
+    paused queue or workflow, slots that only held runs have, and the lack of a suitable worker.
+    """
     if state.abandoned_step is not None and state.owner is not None:
         return _describe_abandoned_thread(state)
     if state.ready_at is not None or state.executing:
         for peer in map(Peer._make, reader.rows_for_display("living_workers")):
-            if jam := starved_runs_in(peer.accepts).get(state.id):
-                return jam
+            if starvation_reason := starved_runs_in(peer.accepts).get(state.id):
+                return starvation_reason
+    # The run cannot be claimed at present, so only its limits can make it stuck.
     if state.ready_at is None:
         if cycle := deadlocks.blocking_cycle(reader, state):
             return deadlocks.describe_cycle(cycle)
         if not admission.is_queued(state) or hold_on(state):
             return None
         return describe_queue_pause(reader, state) or describe_held_slots(reader, state)
+    # The run is ready, so the remaining causes are reasons why no worker claims it.
     if pause := describe_queue_pause(reader, state):
         return pause
     if has_worker(reader, state):
         return None
+    # If a worker would take the same run in the oldest format, then only the run's format is in the way.
     if state.format > FIRST_FORMAT and has_worker(reader, state.but(format=FIRST_FORMAT)):
         return (
             f"the running workers of workflow {state.workflow!r} are too old for this run, which has records of a "
@@ -177,15 +212,15 @@ def _stuck(reader: Reader, state: RunState) -> str | None:
 
 
 def _describe_abandoned_thread(state: RunState) -> str:
-    price = "" if state.saga is None else f" ({_prices.FORCE_IN_SAGA})"
+    consequence = "" if state.saga is None else f" ({_prices.FORCE_IN_SAGA})"
     return (
         f"step {state.abandoned_step!r} was given up, but its thread still executes and keeps the run's slot under "
-        f"its limit; wait, restart its worker, or free the slot with 'osp cancel {state.id} --force'{price}"
+        f"its limit; wait, restart its worker, or free the slot with 'osp cancel {state.id} --force'{consequence}"
     )
 
 
 def wire_request(state: RequestState, run_id: str, workflow: str) -> Request:
-    """Return a request in its wire form; of a damaged one, what is readable."""
+    """Return a request in its wire form. For a damaged request, return what is readable."""
     try:
         return request_of(state, run_id, workflow)
     except CorruptDatabaseError:

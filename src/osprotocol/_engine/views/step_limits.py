@@ -1,4 +1,9 @@
-"""What snapshots and the health of queues say about steps that wait for their limits."""
+"""Describes the steps that wait for a limit, for the snapshots of runs and the health of queues.
+
+A step can have a limit on its concurrency or rate. Tries that may not begin yet wait in a queue, of which there is one
+for each limit and *key* (for example, for each customer). The stored name of such a queue is `line`: a JSON list whose
+second item is the limit's name. People are shown one entry for each limit, however many keys and tries it has.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +23,20 @@ from osprotocol.protocol.snapshot import Waiting
 
 
 class LimitWait(NamedTuple):
-    """The wait that stands for all those of a run under one limit, with the state of its queue."""
+    """The wait that represents all of a run's waits under one limit, and the state of the queue in which it waits."""
 
     wait: StepWait
     limit: LimitState
 
 
 class QueuedSteps(NamedTuple):
-    """The tries of one workflow and queue that wait for one limit and key."""
+    """The tries that wait for one limit and key, in the runs of one workflow and queue of workers.
+
+    Attributes:
+        steps: how many tries wait.
+        since: when the oldest of them began to wait.
+        limit: the state of the limit for that key.
+    """
 
     steps: int
     since: int
@@ -33,23 +44,27 @@ class QueuedSteps(NamedTuple):
 
 
 def limit_waits_of(reader: Reader, run: RunState) -> list[LimitWait]:
-    """Return a wait for each limit: that of the step which the run shows as retrying, or else the oldest."""
+    """Return one wait for each limit that a run's steps wait for.
+
+    That is the wait of the step which the run shows as retrying, or else the oldest wait.
+    """
     waits = step_waits_of(reader, run)
     if not waits:
         return []
     retry = retry_of(run)
     retried_step = None if retry is None else retry.last.step
     wait_by_limit: dict[str, StepWait] = {}
+    # The waits are oldest first, and the sort is stable, so it only moves the retried step to the front.
     for wait in sorted(waits, key=lambda wait: wait.step != retried_step):
         _, name, _ = decode(wait.line)
         wait_by_limit.setdefault(name, wait)
-    found = ((wait, limit_state(reader, wait.line)) for wait in wait_by_limit.values())
-    return [LimitWait(wait, limit) for wait, limit in found if limit is not None]
+    waits_with_state = ((wait, limit_state(reader, wait.line)) for wait in wait_by_limit.values())
+    return [LimitWait(wait, limit) for wait, limit in waits_with_state if limit is not None]
 
 
-def wire_wait(found: LimitWait) -> Waiting:
-    """Return a wait as an item of `waiting_on`."""
-    wait, limit = found
+def wire_wait(limit_wait: LimitWait) -> Waiting:
+    """Return a wait as an item of a snapshot's `waiting_on`. Its public kind, ``place``, means a slot under a limit."""
+    wait, limit = limit_wait
     return Waiting(
         kind="place",
         since=to_datetime(wait.since),
@@ -62,34 +77,40 @@ def wire_wait(found: LimitWait) -> Waiting:
 
 
 def describe_outlasting_threads(reader: Reader, waits: Sequence[LimitWait]) -> str | None:
-    """Return why a run is stuck if threads that have outlasted their steps hold all slots of one of its limits."""
+    """Explain that a run is stuck because abandoned threads have all slots of one of its limits; otherwise return None.
+
+    A thread cannot be interrupted. When its step is given up, for example after a timeout, the thread keeps its slot
+    until it returns.
+    """
     for wait, limit in waits:
+        # The query finds a slot whose step may still be executing normally, and which will therefore become free.
         if not limit.is_full or reader.rows_for_display("step_slot_in_use", (wait.line,)):
             continue
-        for *_, worker in reader.rows_for_display("step_slot_holders", (wait.line,))[:1]:
-            name = scalar(reader.rows_for_display("worker_name", (worker,)))
+        for *_, worker_key in reader.rows_for_display("step_slot_holders", (wait.line,))[:1]:
+            worker_name = scalar(reader.rows_for_display("worker_name", (worker_key,)))
             return (
                 f"steps that were given up hold all slots of limit {limit.name!r}, because their threads still "
-                f"execute; wait, or restart worker {name}"
+                f"execute; wait, or restart worker {worker_name}"
             )
     return None
 
 
 def sum_up(queued: Sequence[QueuedSteps], now: int) -> tuple[LimitedSteps, ...]:
-    """Return the waiting tries by limit and reason, over all keys."""
-    alike_by_cause: dict[tuple[str, str], list[QueuedSteps]] = {}
+    """Return the totals of waiting tries for each limit and reason to wait, summed over the limit's keys."""
+    groups_by_cause: dict[tuple[str, str], list[QueuedSteps]] = {}
     for group in queued:
-        alike_by_cause.setdefault((group.limit.name, group.limit.reason), []).append(group)
-    return tuple(_sum_of(alike_by_cause[cause], now) for cause in sorted(alike_by_cause))
+        groups_by_cause.setdefault((group.limit.name, group.limit.reason), []).append(group)
+    return tuple(_sum_of(groups_by_cause[cause], now) for cause in sorted(groups_by_cause))
 
 
-def _sum_of(alike: Sequence[QueuedSteps], now: int) -> LimitedSteps:
-    since = min(group.since for group in alike)
-    until = max(group.limit.paused_until or 0 for group in alike)
+def _sum_of(groups: Sequence[QueuedSteps], now: int) -> LimitedSteps:
+    """Merge groups that have the same limit and the same reason to wait."""
+    since = min(group.since for group in groups)
+    until = max(group.limit.paused_until or 0 for group in groups)
     return LimitedSteps(
-        limit=alike[0].limit.name,
-        reason=alike[0].limit.reason,
-        steps=sum(group.steps for group in alike),
+        limit=groups[0].limit.name,
+        reason=groups[0].limit.reason,
+        steps=sum(group.steps for group in groups),
         oldest_wait_ms=max(0, now - since) // US_PER_MS,
         until=to_datetime(until) if until else None,
     )
