@@ -2,7 +2,7 @@
 
 The protocol in `osprotocol.engine` documents the public methods. This class connects the engine's parts and delegates
 to them: `writer` commits all changes in batches, `readers` runs queries, `worker` executes runs, and `router` passes on
-what was committed. A run's *key* is its row number in the store, and its *id* is what users see.
+what was committed. A run's *key* is its integer key in the store, and its *id* is what users see.
 """
 
 from __future__ import annotations
@@ -351,6 +351,7 @@ class EmbeddedEngine:
         actor: Acting | None,
         transaction: Transaction,
     ) -> tuple[RunState, bool]:
+        """Store a run, claimed here if possible. Return it, and False if the start joined an existing run."""
         claim_for = None if transaction.is_dry else self.worker.claimer.claim_for_new_run
         state, is_new = accept(transaction, workflow, start, options, actor, claim_for=claim_for)
         if is_new and not transaction.is_dry:  # before the commit, because the first callback follows it
@@ -477,7 +478,7 @@ class EmbeddedEngine:
         self._note_schedules()
 
     def catch_up(self, *, has_new_workflows: bool = False) -> None:
-        """Do now what would wait for real time, because the engines of a test share a virtual clock."""
+        """Do at once what normally waits for real time. This is for tests, whose engines share a virtual clock."""
         if self.shutdown.has_begun or self._closed:
             return
         self.router.feed._deliver()

@@ -252,11 +252,11 @@ def check_one_file(path: Path) -> None:
     """
     if path.is_dir():
         raise StoreError(str(path), f"is a folder; name the file in it, for example {path / 'runs.db'}")
-    link_count = path.stat().st_nlink
-    if link_count > 1:
+    links = path.stat().st_nlink
+    if links > 1:
         raise StoreError(
             str(path),
-            f"the file has {link_count} hard links, and using two of them damages it; remove the other links, or copy the "
+            f"the file has {links} hard links, and using two of them damages it; remove the other links, or copy the "
             f"file with cp and open the copy",
         )
 

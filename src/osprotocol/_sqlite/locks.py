@@ -143,7 +143,7 @@ class FileLocks(ABC):
         self._workers[worker] += 1
 
     def unregister(self, worker: int, *, at_exit: bool = False) -> None:
-        """It does not live any more. With `at_exit`, the system releases its lock."""
+        """Stop marking a worker as alive. With `at_exit`, keep its lock until the process ends."""
         if at_exit:
             return
         if self._workers[worker] > 1:
@@ -165,7 +165,7 @@ class FileLocks(ABC):
 
     @property
     def is_unused(self) -> bool:
-        """Whether its stores are closed, and also the program's own connections that outlived them."""
+        """Whether all stores on the file are closed, and also the program's own apsw connections to it."""
         return not self._stores and not _connections_to(self.path)
 
     def share(self) -> None:
@@ -192,7 +192,7 @@ class FileLocks(ABC):
 
     @abstractmethod
     def _allow_cleanup(self) -> bool:
-        """Give up what would keep SQLite from tidying up. Return False if the descriptors have to stay open."""
+        """Release the locks that prevent SQLite's final cleanup. Return False if the descriptors must stay open."""
 
     @abstractmethod
     def close(self) -> None:
@@ -402,7 +402,7 @@ def _connections_to(path: str) -> int:
 
 
 def _forget_after_fork() -> None:
-    """The child has the descriptors too: until it closes them, its parent would seem to live on in it."""
+    """Close the inherited descriptors in a forked child, or the parent's workers would seem to outlive it."""
     for locks in _held.values():
         locks.close()
     _held.clear()

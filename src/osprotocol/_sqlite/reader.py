@@ -78,7 +78,7 @@ class SqliteReader(Reader):
             yield from connection.execute(QUERIES[query])
 
     def rows_for_display(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
-        """Like `rows`, for display: invalid text gets replacement characters, so that the rest stays readable."""
+        """Return the same as `rows`, but replace invalid UTF-8, so that the rest stays readable."""
         try:
             return self.rows(query, arguments)
         except CorruptDatabaseError as error:
@@ -90,14 +90,12 @@ class SqliteReader(Reader):
             from apsw.ext import query_info  # slow to import, and only needed for damaged text
 
             names = [f"c{number}" for number, _ in enumerate(query_info(connection, sql).description)]
-            raw_columns = ", ".join(f"iif(typeof({name}) = 'text', CAST({name} AS BLOB), {name})" for name in names)
+            raw = ", ".join(f"iif(typeof({name}) = 'text', CAST({name} AS BLOB), {name})" for name in names)
             # Only names generated here are interpolated into one of our own queries.
-            raw_rows = connection.execute(
-                f"WITH found ({', '.join(names)}) AS ({sql}) SELECT {raw_columns} FROM found", arguments
-            )  # noqa: S608
+            rows = connection.execute(f"WITH found ({', '.join(names)}) AS ({sql}) SELECT {raw} FROM found", arguments)  # noqa: S608
             return [
                 tuple(cell.decode("utf-8", "replace") if isinstance(cell, bytes) else cell for cell in row)
-                for row in raw_rows
+                for row in rows
             ]
 
 

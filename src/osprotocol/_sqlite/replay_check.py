@@ -109,7 +109,8 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
         if state.executing and replay.problem is None:
             crash_event = events[-1]._replace(type="run.recovered", at=worker.clock.now(), value='{"deaths":1}')
             crash_replay = await check_replay(worker, workflow, state, [*events, crash_event])
-    # A replay check cannot get past a wait whose end is not in the journal, so it misses a stop behind that wait.
+    # A wait may have ended before the crash without its end being in the journal. The replay cannot get past such a
+    # wait, so assume that the run may stop behind it.
     has_unchecked_crash = any(crash.ended and not crash.is_excused(workflow) for crash in crash_replay.crashes)
     stops_if_killed = replay.problem is None and (has_unchecked_crash or bool(crash_replay.differences))
     replaces_request = any(replay.history.recorded[position].kind == "request" for position in replay.matcher.replaced)

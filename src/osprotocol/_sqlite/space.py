@@ -67,7 +67,7 @@ def _rewrite(connection: apsw.Connection, path: Path, has_workers: Callable[[], 
 
 
 def _truncate(connection: apsw.Connection) -> None:
-    """The file shrinks at a checkpoint. If a long read is in the way of this one, a later one does it."""
+    """Try a checkpoint, which is when the file shrinks. If a long read prevents it, a later checkpoint does it."""
     set_busy_timeout(connection, _CHECKPOINT_PATIENCE_MS)
     try:
         with contextlib.suppress(apsw.BusyError):

@@ -80,7 +80,7 @@ What others can commit in a shorter time is little enough to read under the lock
 _CATCH_UP_ROUNDS = 3
 """The most reads before the write lock is taken. Others keep committing meanwhile, and may be faster."""
 _BEHIND_US, _FEW_EVENTS = 1_000_000, 100
-"""A client is behind if it has left more than so many events unread for longer than this."""
+"""A client is behind if it has left more than `_FEW_EVENTS` events unread for longer than `_BEHIND_US`."""
 _TOMBSTONE = 0
 """The run key of the journal event that records a deletion of runs. No real run has this key."""
 _log = logging.getLogger("osprotocol")
@@ -422,6 +422,7 @@ class Store:
         return self._writer
 
     def _set_synchronous(self, connection: apsw.Connection, force_sync: bool) -> None:
+        """Set the durability of the next transaction. `force_sync` turns ``normal`` into ``full``."""
         wanted = "full" if force_sync and self._durability == "normal" else self._durability
         if wanted != self._synchronous:
             set_durability(connection, wanted)

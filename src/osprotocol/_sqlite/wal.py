@@ -39,6 +39,7 @@ async def held_log_bytes(path: Path, at_least: int) -> int:
 
 
 def _measure(path: Path, at_least: int) -> int:
+    """Checkpoint up to `_TRIES` times, and return the bytes left in the log; 0 once they are below `at_least`."""
     connection = open_connection(path, "full")
     with closed_on_error(connection):
         locks = hold_file(path)
