@@ -1,4 +1,10 @@
-"""A run's operations (steps, sleeps, requests, child runs), from its journal and this process's running steps."""
+"""Builds the list of a run's operations (steps, sleeps, requests and child runs) from the events in its journal.
+
+Each operation becomes one `StepRecord`, whose `key` is the operation's position. The list is for display only; replay
+has its own reader. An *undo* is a step that a saga executes to roll back an earlier one. A retry or fork *sets aside*
+the records that it executes again or may reuse. The journal may not yet have the steps that are executing, so the
+engine adds those of its own process with `StepRecords.add_running`.
+"""
 
 from __future__ import annotations
 
@@ -27,15 +33,19 @@ from osprotocol.protocol.large import preview
 from osprotocol.protocol.snapshot import ErrorInfo, ExecutionProgress
 
 _FAILURES = ("step.retrying", "step.failed")
+"""The events of a failed try, which may include the step's arguments."""
 
 
 class StepRecords:
-    """Reads a run's events, in order; `records` has its operations in the order in which they began.
+    """Builds the records of a run's operations. Pass each event to `read` in order, and then call `listed`.
 
     Attributes:
-        skipped: a record for each undo that was skipped, by a person or by the end of the run.
-        may_have_checkpoints: whether an event has said that a step stores them.
-        checkpoints: those that `listed` adds to the records.
+        records: the record of each operation by position, in the order in which the operations began.
+        skipped: a record for each undo that was skipped, by a person or because the run ended.
+        may_have_checkpoints: whether an event has announced that a step saves checkpoints.
+        checkpoints: the checkpoints that `listed` adds to the records. The caller sets them.
+        _executing: the positions of the steps with a try in progress, according to the events so far.
+        _reusable: by position, the records that a retry has set aside, which return if their outcome is reused.
     """
 
     def __init__(self) -> None:
@@ -49,7 +59,11 @@ class StepRecords:
 
     @reads_stored
     def read(self, event: Event) -> None:
-        """Apply an event to the records."""
+        """Update the records with the next event.
+
+        Raises:
+            CorruptDatabaseError: the event is damaged.
+        """
         self.may_have_checkpoints |= announces_checkpoints(event.type, event.name)
         for undo in self._undos.read_stored(event):
             self.skipped.append(_skipped(undo, event))
@@ -61,6 +75,8 @@ class StepRecords:
             for facts in decode(event.value)["steps"]:
                 self.add_running(facts)
         elif event.type in STEPS_OVER:
+            # No step is still executing after such an event. If the run has ended, its sleeps, requests and waits for
+            # children are over too.
             is_final = event.status is not None and event.status.is_final
             self._interrupt([*self.records] if is_final else self._executing)
         elif event.type == POSTPONED or (event.type == STEP_QUEUED and event.position in self._executing):
@@ -69,7 +85,7 @@ class StepRecords:
             self._record(event)
 
     def listed(self) -> list[StepRecord]:
-        """Return all records, with their checkpoints."""
+        """Return all records with their checkpoints, followed by those of `unrecorded`."""
         return [*with_checkpoints(self.records.values(), self.checkpoints), *self.unrecorded()]
 
     def unrecorded(self) -> list[StepRecord]:
@@ -81,101 +97,114 @@ class StepRecords:
         return [*map(self._record_of, missing), *self.skipped]
 
     def _record_of(self, checkpoint: ShownCheckpoint) -> StepRecord:
-        key = checkpoint.position
-        is_running = checkpoint.is_of_present_claim and key not in self._reusable
+        """Return a record for a step that is known only from its checkpoint."""
+        position = checkpoint.position
+        is_running = checkpoint.is_of_present_claim and position not in self._reusable
         return StepRecord(
-            key=key,
-            kind=self._kind_at(key, "step"),
+            key=position,
+            kind=self._kind_at(position, "step"),
             name=checkpoint.step,
             status="running" if is_running else "interrupted",
             checkpoint=checkpoint.value,
         )
 
-    def _withdraw_start(self, key: str) -> None:
-        """Forget the start of a try that has not begun after all."""
-        self._executing.discard(key)
-        if key in self.records and self.records[key].attempts == 1:
-            del self.records[key]
+    def _withdraw_start(self, position: str) -> None:
+        """Take back the start of a try that did not begin after all. The record stays if the step had earlier tries."""
+        self._executing.discard(position)
+        if position in self.records and self.records[position].attempts == 1:
+            del self.records[position]
 
     def _set_aside(self, event: Event) -> None:
+        """Move the records that the event of a retry or fork lists from `records` to `_reusable`."""
         forgotten, offered = set_aside_by(event)
-        # The next round of a saga has other positions, so the undone one can stay.
-        forgotten = [key for key in forgotten if not self._undos.is_rolled_back(key)]
-        gone = {key: self.records.pop(key, None) for key in (*forgotten, *(offered or ()))}
-        self._reusable |= {key: record for key, record in gone.items() if record is not None}
+        # A saga that is executed again uses new positions, so the records of its rolled-back round can stay.
+        forgotten = [position for position in forgotten if not self._undos.is_rolled_back(position)]
+        removed = {position: self.records.pop(position, None) for position in (*forgotten, *(offered or ()))}
+        self._reusable |= {position: record for position, record in removed.items() if record is not None}
 
-    def _kind_at(self, key: str, kind: str) -> str:
-        return "undo" if kind == "step" and self._undos.is_undo(key) else kind
+    def _kind_at(self, position: str, kind: str) -> str:
+        """Return ``undo`` for a step that belongs to a rollback, and otherwise `kind`."""
+        return "undo" if kind == "step" and self._undos.is_undo(position) else kind
 
     def _restore_reused(self, event: Event) -> bool:
-        """If an event reuses an outcome from before a retry, restore its record and return True."""
-        key = event.position
-        if event.started_at is not None or event.type not in COMPLETIONS or key is None or key in self.records:
+        """Restore the earlier record if an event reuses an outcome from before a retry. Return whether it does."""
+        position = event.position
+        # A reused outcome is a completion that has neither a start time nor an earlier event of its own.
+        if (
+            event.started_at is not None
+            or event.type not in COMPLETIONS
+            or position is None
+            or position in self.records
+        ):
             return False
-        known = self._reusable.pop(key, None)
-        if known is None or known.name != event.name:
+        earlier = self._reusable.pop(position, None)
+        if earlier is None or earlier.name != event.name:
             return False
-        self.records[key] = known
+        self.records[position] = earlier
         return True
 
     def add_running(self, facts: dict[str, Any]) -> None:
-        """Mark a step as running, from its `RunningStep.facts`."""
-        key, progress = facts["key"], facts.get("progress")
-        known = self.records.get(key)
-        self.records[key] = StepRecord(
-            key=key,
-            kind=self._kind_at(key, "step"),
+        """Record that a step is executing. `facts` is its `RunningStep.facts`, from memory or from an event."""
+        position, progress = facts["key"], facts.get("progress")
+        previous = self.records.get(position)
+        self.records[position] = StepRecord(
+            key=position,
+            kind=self._kind_at(position, "step"),
             name=facts["name"],
             title=facts.get("title"),
             status="running",
             attempts=facts["attempt"],
-            started_at=datetime.fromisoformat(facts["startedAt"]) if known is None else known.started_at,
-            arguments=None if known is None else known.arguments,
+            started_at=datetime.fromisoformat(facts["startedAt"]) if previous is None else previous.started_at,
+            arguments=None if previous is None else previous.arguments,
             progress=None if progress is None else ExecutionProgress(**progress),
         )
-        self._executing.add(key)
+        self._executing.add(position)
 
-    def _interrupt(self, keys: Iterable[str]) -> None:
-        for key in keys:
-            record = self.records.get(key)
+    def _interrupt(self, positions: Iterable[str]) -> None:
+        """Mark the running operations at these positions as interrupted, and note that no step is executing."""
+        for position in positions:
+            record = self.records.get(position)
             if record is not None and record.status == "running":
-                self.records[key] = record.model_copy(update={"status": "interrupted"})
+                self.records[position] = record.model_copy(update={"status": "interrupted"})
         self._executing.clear()
 
     def _record(self, event: Event) -> None:
-        key = event.position
-        if key is None:
+        """Create or update the record of the operation that an event begins, retries or ends."""
+        position = event.position
+        if position is None:
             return
-        self._executing.discard(key)
-        known = self.records.get(key)
-        if known is not None and known.kind in ("step", "undo") and event.type == "request.opened":
-            return  # an attention request about the step's unknown outcome
-        attempts = known.attempts if known is not None else 1
+        self._executing.discard(position)
+        previous = self.records.get(position)
+        if previous is not None and previous.kind in ("step", "undo") and event.type == "request.opened":
+            return  # this is an attention request about the step's unknown outcome, not an operation of its own
+        attempts = previous.attempts if previous is not None else 1
         arguments = decode_or(event.value, dict, {}).get("arguments") if event.type in _FAILURES else None
         record = StepRecord(
-            key=key,
-            kind=known.kind if known is not None else self._kind_at(key, event.type.partition(".")[0]),
+            key=position,
+            kind=previous.kind if previous is not None else self._kind_at(position, event.type.partition(".")[0]),
             name=event.name or "",
             title=event.title,
             status="running",
             attempts=attempts + 1 if event.type == "step.retrying" else attempts,
-            started_at=known.started_at if known is not None else to_datetime(event.started_at or event.at),
-            arguments=known.arguments if arguments is None and known is not None else arguments,
+            started_at=previous.started_at if previous is not None else to_datetime(event.started_at or event.at),
+            arguments=previous.arguments if arguments is None and previous is not None else arguments,
         )
         if event.type == "step.started":
-            self._executing.add(key)
-        self.records[key] = record
+            self._executing.add(position)
+        self.records[position] = record
         if event.type in COMPLETIONS:
             try:
-                self.records[key] = _ended(record, event)
+                self.records[position] = _ended(record, event)
             except CorruptDatabaseError as damage:
+                # The operation has ended, but its outcome is unreadable. Show the damage as its error.
                 error = ErrorInfo(type=type(damage).__name__, message=str(damage))
-                ended = {"status": "completed", "ended_at": readable_moment(event.at), "error": error}
-                self.records[key] = record.model_copy(update=ended)
+                ended_fields = {"status": "completed", "ended_at": readable_moment(event.at), "error": error}
+                self.records[position] = record.model_copy(update=ended_fields)
 
 
 def _skipped(undo: Undo, event: Event) -> StepRecord:
-    why = "a person answered skip" if event.type == ROLLED_BACK else "the run ended without it"
+    """Return the record of an undo that was never executed. `event` is the end of the rollback or of the run."""
+    message = "a person answered skip" if event.type == ROLLED_BACK else "the run ended without it"
     return StepRecord(
         key=undo.position,
         kind="undo",
@@ -183,30 +212,33 @@ def _skipped(undo: Undo, event: Event) -> StepRecord:
         status="failed",
         attempts=0,
         ended_at=to_datetime(event.at),
-        error=ErrorInfo(type="Skipped", message=why),
+        error=ErrorInfo(type="Skipped", message=message),
     )
 
 
 @reads_stored
 def _ended(record: StepRecord, event: Event) -> StepRecord:
+    """Return a copy of a record with the result or error in the event that ended the operation."""
     data, large = preview(event.value)
-    failed = event.type == "step.failed" or (event.type == "child.completed" and data["status"] != "completed")
+    has_failed = event.type == "step.failed" or (event.type == "child.completed" and data["status"] != "completed")
     error = None
-    if failed:
-        info = data if event.type == "step.failed" else (data.get("error") or {"type": "", "message": data["status"]})
+    if has_failed:
+        error_fields = (
+            data if event.type == "step.failed" else (data.get("error") or {"type": "", "message": data["status"]})
+        )
         error = ErrorInfo(
-            type=info["type"],
-            message=info["message"],
-            code=info.get("code"),
+            type=error_fields["type"],
+            message=error_fields["message"],
+            code=error_fields.get("code"),
             details=item_details(items_in(data.get("details"))),
-            traceback=info.get("traceback"),
+            traceback=error_fields.get("traceback"),
         )
     attempts = data.get("attempts", record.attempts) if event.type == "step.failed" else record.attempts
     return record.model_copy(
         update={
-            "status": "failed" if failed else "completed",
+            "status": "failed" if has_failed else "completed",
             "ended_at": to_datetime(event.at),
-            "result": None if failed else (data.get("result") if event.type == "child.completed" else data),
+            "result": None if has_failed else (data.get("result") if event.type == "child.completed" else data),
             "large": large,
             "error": error,
             "attempts": attempts,
@@ -215,7 +247,7 @@ def _ended(record: StepRecord, event: Event) -> StepRecord:
 
 
 def with_checkpoints(records: Iterable[StepRecord], checkpoints: Iterable[ShownCheckpoint]) -> list[StepRecord]:
-    """Return the records, each with its checkpoint unless it has completed."""
+    """Return the records, with its checkpoint added to each step that has one and has not completed."""
     value_by_step = {(checkpoint.position, checkpoint.step): checkpoint.value for checkpoint in checkpoints}
 
     def with_checkpoint(record: StepRecord) -> StepRecord:
@@ -226,11 +258,11 @@ def with_checkpoints(records: Iterable[StepRecord], checkpoints: Iterable[ShownC
 
 
 def read_steps(reader: Reader, run: RunState) -> StepRecords:
-    """Read the operations of a run's current chapter from its journal, and their checkpoints."""
-    found = StepRecords()
+    """Build the records of a run's current chapter from its journal, and read their checkpoints."""
+    steps = StepRecords()
     for row in reader.rows_for_display("events_of_run", (run.key, run.chapter - 1, ALL_ROWS)):
         with suppress(CorruptDatabaseError):  # the other records are still shown
-            found.read(event_in_journal_row(row))
-    if found.may_have_checkpoints:
-        found.checkpoints = shown_checkpoints(reader, run)
-    return found
+            steps.read(event_in_journal_row(row))
+    if steps.may_have_checkpoints:
+        steps.checkpoints = shown_checkpoints(reader, run)
+    return steps

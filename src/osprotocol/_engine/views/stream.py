@@ -1,7 +1,13 @@
-"""`StreamReader`: merges the events and parts of a run into the items of `Execution.stream`.
+"""Merges the events and parts of a run into the ordered, resumable items of `Execution.stream`.
 
-Each part is stored with the number of the event that it follows, so all readers get the same order. A reader that
-resumes skims the earlier parts too: they say what a step that runs again has to discard, and where a secret began.
+A *part* is a piece of live output that a step sends, and a `Segment` holds consecutive parts of one try. Each segment
+is stored with the number of the event that it follows, so all readers get the same order. Parts are numbered from
+``epoch * NUMBERS`` for each claim. Besides events and parts, the stream has two kinds of marker. A *gap* says that
+items were deleted before they could be read. A *discard* tells the consumer to drop a step's earlier parts, because the
+step runs again or has withdrawn them.
+
+Every item has a cursor, after which a new reader can resume. Such a reader still scans the earlier parts without
+returning them. They show which steps need a discard, and whether a secret began before the cursor.
 """
 
 from __future__ import annotations
@@ -29,40 +35,54 @@ from osprotocol.protocol.events import Event
 
 _EVENTS_AT_ONCE, _ROWS_AT_ONCE, _ITEMS_AT_ONCE = 200, 20, 1_000
 _EXACT_PIECES = 1_000
-"""What a redactor holds back depends on how the latest text was split. It gets earlier text as one piece."""
+"""How many of the latest skipped text parts a redactor gets one by one when a reader resumes.
+
+What a redactor holds back depends on how the latest text was split. Earlier text is passed as a single piece.
+"""
 _KIND_BY_TYPE = {
     **dict.fromkeys(("request.opened", "request.changed", "request.reopened"), "request"),
     "request.closed": "outcome",
     "state.published": "state",
     **dict.fromkeys(("run.completed", "run.failed", "run.cancelled"), "end"),
 }
-"""The query ``stream_events`` reads the values of these events only."""
+"""The kind of item for each type of event that appears in the stream.
+
+The query ``stream_events`` reads the values of these events only, so add a new type there too.
+"""
+# The ranks of the items that share a part number, in stream order.
 _GAP, _DISCARD, _PART = range(3)
 _CURSOR = re.compile(r"([0-9]{1,18})-([0-9]{1,18})-([0-2])-[0-9a-f]{8}")
 
 
 class _Cursor(NamedTuple):
-    """The order of items: an event, then its parts by number, each after its gap and its discard."""
+    """The position of an item in a stream. Cursors compare in stream order.
+
+    Attributes:
+        event: the number of the item's event, or of the event that it follows.
+        number: the number of a part; 0 for the event itself.
+        rank: orders a gap, a discard and a part that have the same number.
+    """
 
     event: int
     number: int = 0
     rank: int = 0
 
     def text(self, run_id: str) -> str:
+        """Return the public form of the cursor. Its checksum includes the run's id, so other runs reject it."""
         text = f"{self.event}-{self.number}-{self.rank}"
         return f"{text}-{zlib.crc32(f'{run_id} {text}'.encode()):08x}"
 
 
 def parse_cursor(after: object, run_id: str, newest_event: int) -> _Cursor:
-    """Return where a reader resumes; the start for None.
+    """Return the position after which a reader resumes; the start of the stream if `after` is None.
 
     Raises:
-        InvalidValueError: the cursor is not of this run's stream.
+        InvalidValueError: `after` is not a cursor of this run's stream, or lies beyond the run's newest event.
     """
     if after is None:
         return _Cursor(0)
-    found = _CURSOR.fullmatch(after) if isinstance(after, str) else None
-    cursor = None if found is None else _Cursor(*map(int, found.groups()))
+    match = _CURSOR.fullmatch(after) if isinstance(after, str) else None
+    cursor = None if match is None else _Cursor(*map(int, match.groups()))
     if cursor is None or cursor.text(run_id) != after or cursor.event > newest_event:
         problem = f"must be the cursor of an item in the stream of run {run_id}; leave it out to read from the start"
         raise InvalidValueError(f"cursor {after!r:.60}", (("$", problem),))
@@ -71,11 +91,14 @@ def parse_cursor(after: object, run_id: str, newest_event: int) -> _Cursor:
 
 @dataclass(slots=True)
 class _Try:
-    """The latest try of a step.
+    """What a reader knows about the latest try of a step.
 
     Attributes:
-        may_lack_tail: a gap has come since its last part.
-        skipped: the JSON of its parts that the redactor has yet to see.
+        epoch, attempt: together they identify the try.
+        redactor: redacts the try's text across the boundaries of parts; None if nothing is redacted.
+        has_parts: whether the try has sent parts, so that a later try needs a discard.
+        may_lack_tail: a gap has occurred since the try's last part, so its final parts may be missing.
+        skipped: the JSON of its segments before the resume cursor, which the redactor has yet to see.
     """
 
     epoch: int
@@ -87,12 +110,23 @@ class _Try:
 
 
 class StreamReader(RunFollower[StreamItem | Event]):
-    """Reads the items after a cursor. It returns those of events as events, for `item_of`.
+    """Reads the items of a run's stream after a cursor.
+
+    Events are returned as `Event`, because converting them takes further reads; see `as_items` and `item_of`.
 
     Args:
         run: the run.
-        after: a cursor; None for the start.
-        fully: how to redact parts, as for `redact`; None leaves them exact.
+        after: the cursor of the last item that the consumer has; None to read from the start.
+        fully: how thoroughly to redact parts, as for `redact`; None does not redact them at all.
+
+    Attributes:
+        _after: the resume cursor. Items up to it are not returned.
+        _event: the number of the last event that was processed.
+        _number: the number of the last part that was processed. It starts at 0 even when the reader resumes.
+        _chapter: the chapter of the last segment.
+        _tries: the latest try of each step in that chapter, by position and name.
+        _is_past_known: whether the reader can tell which tries the consumer had received before it resumed. That holds
+            if the cursor is not at a part, or once a stored part at or before the cursor has been seen.
     """
 
     def __init__(self, run: RunState, after: str | None, fully: bool | None = None) -> None:
@@ -104,28 +138,40 @@ class StreamReader(RunFollower[StreamItem | Event]):
         self._is_past_known = not self._after.number
 
     def read(self, reader: Reader) -> list[StreamItem | Event]:
-        of_events = "stream_events", (self.key, self._event, _EVENTS_AT_ONCE)
-        of_parts = "stream_parts", (self.key, self._number, _ROWS_AT_ONCE)
-        state = self.load(reader, of_events, of_parts)
-        # Events first: all parts that precede one of them are stored by then.
-        events, rows = deque(reader.rows_for_display(*of_events)), reader.rows(*of_parts)
-        self.has_more = len(events) == _EVENTS_AT_ONCE or len(rows) == _ROWS_AT_ONCE
-        found: list[StreamItem | Event] = []
-        for segment in _segments(rows):
-            while events and self._event < segment.event:
-                found += self._of_event(events, segment.event)
-            if self._event < segment.event or len(found) >= _ITEMS_AT_ONCE:
+        events_query = "stream_events", (self.key, self._event, _EVENTS_AT_ONCE)
+        parts_query = "stream_parts", (self.key, self._number, _ROWS_AT_ONCE)
+        state = self.load(reader, events_query, parts_query)
+        # The events are read first, so all parts that precede any of them are stored by the time of the second query.
+        event_rows, part_rows = deque(reader.rows_for_display(*events_query)), reader.rows(*parts_query)
+        self.has_more = len(event_rows) == _EVENTS_AT_ONCE or len(part_rows) == _ROWS_AT_ONCE
+        items: list[StreamItem | Event] = []
+        for segment in _segments(part_rows):
+            while event_rows and self._event < segment.event:
+                items += self._of_event(event_rows, segment.event)
+            if self._event < segment.event or len(items) >= _ITEMS_AT_ONCE:
+                # Either the batch is full, or the segment's event has not been read. Read again at once, unless that
+                # event is newer than the loaded state.
                 self.has_more = self._event >= segment.event or segment.event <= state.event
                 break
             if segment.last > self._number:
-                found += self._of_segment(segment)
+                items += self._of_segment(segment)
         else:
-            while events and len(rows) < _ROWS_AT_ONCE:
-                found += self._of_event(events, None)
+            # If the query for parts reached its limit, unread parts may precede the remaining events.
+            while event_rows and len(part_rows) < _ROWS_AT_ONCE:
+                items += self._of_event(event_rows, None)
         self.is_over = state.is_final and not self.has_more
-        return reader.durable(found)
+        return reader.durable(items)
 
     def _of_event(self, rows: deque[tuple[Any, ...]], until: int | None) -> Iterator[StreamItem | Event]:
+        """Advance by one event, and yield it if it belongs in the stream.
+
+        If events are missing before the first row, this skips those instead and leaves the row for the next call.
+
+        Args:
+            rows: the unprocessed events, from which the first is removed.
+            until: the event number that the next segment follows, if there is a segment. Missing events are skipped
+                only up to there, and the gap is yielded once all of them have been skipped.
+        """
         event = event_of_row(rows[0])
         if event.number > self._event + 1:  # events of earlier chapters were deleted
             self._event = min(event.number - 1, until or event.number)
@@ -135,81 +181,102 @@ class StreamReader(RunFollower[StreamItem | Event]):
         self._event = event.number
         rows.popleft()
         if event.type in _KIND_BY_TYPE:
-            shown = shown_event(self.run_id, 0, event)
+            wire_event = shown_event(self.run_id, 0, event)
             # Leave out waits for messages, and the requests that a retry or fork has copied from its source.
             if not event.type.startswith("request.") or (
-                event.name != "message" and shown.data.get("requestId", "").rpartition("-")[0] == self.run_id
+                event.name != "message" and wire_event.data.get("requestId", "").rpartition("-")[0] == self.run_id
             ):
-                yield shown
+                yield wire_event
 
     def _of_segment(self, segment: Segment) -> Iterator[StreamItem]:
-        first, read = segment.first, self._number
+        """Yield the items for a segment: a gap and a discard if they are needed, and then its parts."""
+        first_number, read_through = segment.first, self._number
         self._number = segment.last
-        self._is_past_known |= segment.has_parts and first <= self._after.number
-        follows_hole = first % NUMBERS and first > max(read, self._after.number) + 1
-        if follows_hole or not segment.position:
-            for earlier in self._tries.values():
-                earlier.may_lack_tail = True
-            yield from self._item(segment, first, _GAP, None)
+        self._is_past_known |= segment.has_parts and first_number <= self._after.number
+        # A jump in the numbers means that parts are missing, except at the first number of a claim. A segment without a
+        # position stands for deleted segments.
+        follows_missing_parts = first_number % NUMBERS and first_number > max(read_through, self._after.number) + 1
+        if follows_missing_parts or not segment.position:
+            for earlier_try in self._tries.values():
+                earlier_try.may_lack_tail = True
+            yield from self._item(segment, first_number, _GAP, None)
         if segment.chapter != self._chapter:
             self._chapter, self._tries = segment.chapter, {}
-        step, epoch = (segment.position, segment.name), first // NUMBERS
-        latest = self._tries.get(step)
-        if latest is None and segment.data is None:  # a gap, or the end of a try whose parts were deleted
+        step, epoch = (segment.position, segment.name), first_number // NUMBERS
+        step_try = self._tries.get(step)
+        if step_try is None and segment.data is None:  # a gap, or the end of a try whose parts were deleted
             return
-        if latest is None or (latest.epoch, latest.attempt) != (epoch, segment.attempt):
-            if latest.has_parts if latest else self._may_replace_deleted_parts(segment):
-                yield from self._item(segment, first, _DISCARD, None)
+        # The segment begins a new try, which replaces whatever the step has sent before.
+        if step_try is None or (step_try.epoch, step_try.attempt) != (epoch, segment.attempt):
+            if step_try.has_parts if step_try else self._may_replace_deleted_parts(segment):
+                yield from self._item(segment, first_number, _DISCARD, None)
             redactor = None if self._fully is None else PieceRedactor(fully=self._fully)
-            latest = self._tries[step] = _Try(epoch, segment.attempt, redactor)
-        yield from self._parts_of(segment, latest, read)
+            step_try = self._tries[step] = _Try(epoch, segment.attempt, redactor)
+        yield from self._parts_of(segment, step_try, read_through)
 
     def _may_replace_deleted_parts(self, segment: Segment) -> bool:
-        """Return whether the reader may have got an earlier try of this step, now deleted, before it resumed."""
+        """Guess whether the consumer has parts of an earlier try of this step, which have since been deleted.
+
+        For example, a consumer reads some parts of try 1 and disconnects. When it resumes, only try 2 is still stored,
+        but the consumer needs a discard. If the guess is wrongly True, the consumer gets a discard that it does not
+        need.
+        """
+        # The step has withdrawn its parts, and any consumer that resumes may have some of them.
         if segment.attempt == NO_TRY:
             return self._after.event > 0
         may_repeat = segment.attempt > 1 or segment.first // NUMBERS > self._after.number // NUMBERS
         return may_repeat and not self._is_past_known
 
-    def _parts_of(self, segment: Segment, latest: _Try, read: int) -> Iterator[StreamItem]:
-        """Yield the parts after the number `read`; at the end of a try, the text that its redactor holds back."""
+    def _parts_of(self, segment: Segment, step_try: _Try, read_through: int) -> Iterator[StreamItem]:
+        """Yield the parts of a segment whose number is above `read_through`.
+
+        For the marker that ends a try, yield the text that the try's redactor still holds back.
+        """
         if segment.has_parts:
-            latest.has_parts = True
-            latest.may_lack_tail = False
+            step_try.has_parts = True
+            step_try.may_lack_tail = False
+        # The consumer already has the whole segment. It is kept for the redactor, in case the try continues.
         if _Cursor(segment.event, segment.last, _PART) <= self._after:
             if segment.data is None:
-                latest.skipped.clear()
-            elif latest.redactor is not None:
-                latest.skipped.append(segment.data)
+                step_try.skipped.clear()
+            elif step_try.redactor is not None:
+                step_try.skipped.append(segment.data)
         elif segment.data is not None:
             for number, value in enumerate(parts_in(segment.data, self._fully), segment.first):
-                if number > read:  # compaction may have merged it with parts that were read before
-                    yield from self._item(segment, number, _PART, self._visible(latest, value))
-        elif not latest.may_lack_tail:  # or what is held back may be the first half of a secret
-            held_back = self._visible(latest, "\n")[:-1]
+                if number > read_through:  # compaction may have merged it with parts that were read before
+                    yield from self._item(segment, number, _PART, self._visible(step_try, value))
+        elif not step_try.may_lack_tail:  # after a gap, the held-back text may be the first half of a secret
+            # A newline makes the redactor release its text, and is removed again.
+            held_back = self._visible(step_try, "\n")[:-1]
             if held_back:
                 yield from self._item(segment, segment.first, _PART, held_back)
 
-    def _visible(self, latest: _Try, value: Any) -> Any:
-        """Redact a part. The text parts of a try are redacted as one text."""
-        if latest.redactor is None:
+    def _visible(self, step_try: _Try, value: Any) -> Any:
+        """Return a part as the consumer may see it.
+
+        The text parts of a try are redacted as one text, because a secret may be split across parts. So the end of a
+        part may be held back, and returned with a later part.
+        """
+        if step_try.redactor is None:
             return value
-        if latest.skipped:
-            parts = (one for data in latest.skipped for one in parts_in(data, self._fully))
-            texts = [one for one in parts if one and isinstance(one, str)]
+        # Let the redactor catch up on the text before the resume cursor. The consumer already has that output.
+        if step_try.skipped:
+            parts = (part for data in step_try.skipped for part in parts_in(data, self._fully))
+            texts = [part for part in parts if part and isinstance(part, str)]
             for text in ("".join(texts[:-_EXACT_PIECES]), *texts[-_EXACT_PIECES:]):
-                latest.redactor.add(text)
-            latest.skipped.clear()
-        return latest.redactor.add(value) if isinstance(value, str) else redact(value, fully=bool(self._fully))
+                step_try.redactor.add(text)
+            step_try.skipped.clear()
+        return step_try.redactor.add(value) if isinstance(value, str) else redact(value, fully=bool(self._fully))
 
     def _item(self, segment: Segment, number: int, rank: int, data: Any) -> Iterator[StreamItem]:
-        """Yield the item, unless the reader resumes after it."""
+        """Yield the gap, discard or part that `rank` selects, unless it is at or before the resume cursor."""
         cursor = _Cursor(segment.event, number, rank)
         if cursor <= self._after:
             return
         if rank == _GAP:
             yield StreamItem(kind="gap", cursor=cursor.text(self.run_id))
             return
+        # Each chapter uses the same positions again, so the key of a step includes a later chapter.
         key = segment.position if segment.chapter == 1 else f"{segment.chapter}:{segment.position}"
         step = segment.name if self._fully is None else redact(segment.name, fully=self._fully)
         kind, data = ("part", data) if rank == _PART else ("discard", {"key": key})
@@ -217,6 +284,10 @@ class StreamReader(RunFollower[StreamItem | Event]):
 
 
 def _segments(rows: list[tuple[Any, ...]]) -> Iterator[Segment]:
+    """Yield the segments in rows of the query ``stream_parts``.
+
+    A row without an event comes from the table ``kept_parts``, and packs several segments into its data.
+    """
     for number, event, chapter, position, name, attempt, data in rows:
         if event is None:
             yield from segments_in(data)
@@ -227,22 +298,30 @@ def _segments(rows: list[tuple[Any, ...]]) -> Iterator[Segment]:
 async def as_items(
     batches: AsyncGenerator[list[StreamItem | Event]], convert: Callable[[Event], Awaitable[StreamItem]]
 ) -> AsyncGenerator[list[StreamItem]]:
-    """Convert the events that a reader returns. Each ends a batch, so that one large value is in memory at a time."""
+    """Yield the batches of a `StreamReader`, with each event converted to an item by `convert`.
+
+    An event ends its batch, so that only one large value is in memory at a time. An empty batch, which says that the
+    reader is about to wait, is passed on.
+    """
     async with aclosing(batches):
         async for batch in batches:
             items: list[StreamItem] = []
-            for one in batch:
-                if isinstance(one, Event):
-                    yield [*items, await convert(one)]
+            for entry in batch:
+                if isinstance(entry, Event):
+                    yield [*items, await convert(entry)]
                     items = []
                 else:
-                    items.append(one)
+                    items.append(entry)
             if items or not batch:
                 yield items
 
 
 async def item_of(engine: Engine, event: Event) -> StreamItem:
-    """Return the item for an event. It holds nothing that changes later."""
+    """Return the stream item for an event, with its large value read in full.
+
+    The item contains nothing that can change later, so that every reader gets the same one. For example, a request has
+    its original payload even if that has since been edited.
+    """
     event = await engine.whole(event)
     kind, data = _KIND_BY_TYPE[event.type], dict(event.data or {})
     if kind == "end":
@@ -252,8 +331,14 @@ async def item_of(engine: Engine, event: Event) -> StreamItem:
     elif kind == "state" and "value" in data:
         data = {event.name: data["value"]}
     elif kind == "request":
-        with suppress(RequestNotFoundError):  # it was deleted with its chapter meanwhile
-            asked = await engine.find_request(data["requestId"])
-            payload = asked.payload if asked.original is None else asked.original
-            data = {"kind": asked.kind, "prompt": asked.prompt, "payload": payload, "schema": asked.schema_, **data}
+        with suppress(RequestNotFoundError):  # the request has since been deleted with its chapter
+            request = await engine.find_request(data["requestId"])
+            payload = request.payload if request.original is None else request.original
+            data = {
+                "kind": request.kind,
+                "prompt": request.prompt,
+                "payload": payload,
+                "schema": request.schema_,
+                **data,
+            }
     return StreamItem(kind=kind, data=data, cursor=_Cursor(event.number).text(event.run_id), large=event.large)

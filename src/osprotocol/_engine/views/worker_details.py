@@ -1,4 +1,8 @@
-"""What the console shows of workers beyond their wire form: their code, their capacity and the runs that they hold."""
+"""Reads the facts about workers that the console shows in addition to `WorkerInfo`.
+
+They are each worker's workflow definitions, its capacity and the runs that it owns. A user may be restricted to certain
+workflows, so the callers pass `is_visible`, which takes the name of a workflow.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +21,11 @@ class WorkerDetails(NamedTuple):
     """The facts in a worker's row that `WorkerInfo` lacks.
 
     Attributes:
-        definition_by_workflow: all workflows that the worker has imported, also those of other queues.
-        capacity: as of its last heartbeat; None if that is unknown.
-        is_stopping: whether it has been told to stop, and takes no new runs.
-        ended_at: when it left, or when its runs were taken from it.
+        definition_by_workflow: all workflows that the worker has imported, including those of queues that it does not
+            serve.
+        capacity: the worker's capacity at its last heartbeat; None if that is unknown.
+        is_stopping: whether the worker has been asked to stop, and takes no new runs.
+        ended_at: when the worker left, or when its runs were taken from it; None until then.
     """
 
     definition_by_workflow: Mapping[str, Definition]
@@ -29,17 +34,17 @@ class WorkerDetails(NamedTuple):
     ended_at: datetime | None
 
     def limited_to(self, is_visible: Callable[[str], bool]) -> WorkerDetails:
-        """Return the details of some workflows. The capacity is left out, because all workflows share it."""
+        """Return a copy with only the visible workflows. The capacity is left out, because all workflows share it."""
         visible = {name: definition for name, definition in self.definition_by_workflow.items() if is_visible(name)}
         return self._replace(definition_by_workflow=visible, capacity=None)
 
 
 def read_worker_details(reader: Reader) -> dict[str, WorkerDetails]:
-    """Return the details of the workers that the engine lists, by worker id."""
+    """Return by id the details of the workers that the engine lists: all live workers, and the newest of the others."""
     details_by_worker = {}
     for row in reader.rows_for_display("worker_details", (limits.PAGE_SIZE,)):
         worker_id, workflows, accepts, capacity, stopped_at, ended_at = row
-        _, served = definitions_in(workflows, accepts)  # the only ones that the first releases store
+        _, served = definitions_in(workflows, accepts)  # the first releases store only these definitions
         details_by_worker[worker_id] = WorkerDetails(
             definition_by_workflow=served | known_in(accepts),
             capacity=WorkerCapacity.parse(capacity),
@@ -50,7 +55,7 @@ def read_worker_details(reader: Reader) -> dict[str, WorkerDetails]:
 
 
 def held_run_ids(reader: Reader, worker_id: str, is_visible: Callable[[str], bool]) -> list[str]:
-    """Return the ids of the visible runs that a worker holds: those that execute come first, then the oldest."""
+    """Return the ids of the visible runs that a worker owns: executing runs first, and each group oldest first."""
     rows = reader.rows_for_display("runs_of_worker", (worker_id,))
     in_order = sorted((not is_executing, key, run_id) for key, run_id, name, is_executing in rows if is_visible(name))
     return [run_id for _, _, run_id in in_order]

@@ -1,4 +1,9 @@
-"""Workers in their wire form, with their problems."""
+"""Converts workers to their wire form, diagnoses their problems, and finds out whether a run has a worker.
+
+Everything here comes from the rows in which workers advertise their workflows and queues; see `_runtime/versions.py`. A
+worker *serves* a queue if it takes runs from it. An *abandoned thread* still executes a step that was given up, for
+example after a timeout.
+"""
 
 from __future__ import annotations
 
@@ -17,28 +22,33 @@ from osprotocol.protocol.events import WorkerInfo
 
 
 def has_worker(reader: Reader, run: RunState) -> bool:
-    """Return whether a live worker can execute this run, given its workflow and its parents."""
+    """Return whether any live worker can execute a run, given the run's workflow, queue, format and ancestors."""
     peers = map(Peer._make, reader.rows_for_display("living_workers"))
     return any(peer.definition_for(run, reader.load) is not None for peer in peers)
 
 
 def unserved_queue(reader: Reader, run: RunState) -> str | None:
-    """For a run without a worker, return its queue if that is the reason.
+    """Return the queue to blame for a run that no worker can execute; None if the cause is not the queue.
 
-    The newest worker that has imported the workflow knows its queue. Without one, it is the queue of the start.
+    That is the queue that the run's start chose, or else the one that the newest worker with the workflow's code
+    declares. If no worker has the code, it is the queue that the workflow declared when the run started, if that was
+    recorded.
     """
     if run.queue is not None:
         return run.queue
     peers = map(Peer._make, reversed(reader.rows_for_display("living_workers")))
-    known = [one for peer in peers if (one := known_in(peer.accepts).get(run.workflow)) is not None]
-    if not known:
+    definitions = [definition for peer in peers if (definition := known_in(peer.accepts).get(run.workflow)) is not None]
+    if not definitions:
         return RunLabels.parse_or_empty(run.labels).declared_queue
-    is_reason = known[0].queue != DEFAULT_QUEUE or not any(one.is_served for one in known)
-    return known[0].queue if is_reason else None
+    # The default queue is to blame only if none of these workers serves the workflow's queue.
+    is_queue_to_blame = definitions[0].queue != DEFAULT_QUEUE or not any(
+        definition.is_served for definition in definitions
+    )
+    return definitions[0].queue if is_queue_to_blame else None
 
 
 def describe_unserved(queue: str, workflow: str) -> str:
-    """Return why a run is stuck whose queue has no worker."""
+    """Return the `stuck` text for a run whose queue no worker serves."""
     advice = f"start one with 'osp worker TARGET --queue {queue}'"
     return f"no running worker serves queue {queue!r} for workflow {workflow!r}; {advice}"
 
@@ -46,18 +56,33 @@ def describe_unserved(queue: str, workflow: str) -> str:
 def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool]) -> WorkerInfo:
     """Return a row of the query ``all_workers`` in its wire form.
 
-    The row of a dead worker says "alive" until another worker notices, so `is_alive` is asked too.
+    The row of a dead worker says "alive" until another worker notices, so `is_alive` is also called with the worker's
+    key.
     """
-    key, worker_id, name, status, started_at, seen_at, workflows, accepts, abandoned, stopped_at, queues, *held = row
-    runs, holds_since = held
+    (
+        key,
+        worker_id,
+        name,
+        status,
+        started_at,
+        seen_at,
+        workflows,
+        accepts,
+        abandoned_threads,
+        stopped_at,
+        queues,
+        *owned_columns,
+    ) = row
+    run_count, holds_since = owned_columns
     if status == "alive" and not is_alive(key):
         status = "dead" if stopped_at is None else "stopped"
-    queue_names, selected, children = _sorted_names(workflows, accepts, queues)
+    queue_names, selected, child_workflows = _sorted_names(workflows, accepts, queues)
     is_working = status == "alive" and stopped_at is None
-    # An idle worker of an earlier release writes no heartbeats.
-    is_silent_by_design = abandoned is None and not runs
-    since = silent_since(seen_at, holds_since, now) if is_working and not is_silent_by_design else None
-    abandoned = (abandoned or 0) if status == "alive" else 0
+    # A worker of an earlier release leaves the count of abandoned threads empty, and sends no heartbeats while it is
+    # idle.
+    is_silent_by_design = abandoned_threads is None and not run_count
+    blocked_since = silent_since(seen_at, holds_since, now) if is_working and not is_silent_by_design else None
+    abandoned_threads = (abandoned_threads or 0) if status == "alive" else 0
     return WorkerInfo(
         id=worker_id,
         name=name,
@@ -66,37 +91,45 @@ def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool])
         seen_at=to_datetime(seen_at),
         queues=queue_names,
         workflows=selected,
-        child_workflows=children,
-        runs=runs,
-        abandoned_threads=abandoned,
-        blocked_since=None if since is None else to_datetime(since),
-        problem=_problem(None if since is None else (now - since) // US_PER_S, abandoned),
+        child_workflows=child_workflows,
+        runs=run_count,
+        abandoned_threads=abandoned_threads,
+        blocked_since=None if blocked_since is None else to_datetime(blocked_since),
+        problem=_problem(None if blocked_since is None else (now - blocked_since) // US_PER_S, abandoned_threads),
     )
 
 
 @lru_cache(maxsize=256)
 def _sorted_names(workflows: str, accepts: str | None, queues: str | None) -> tuple[tuple[str, ...], ...]:
-    """Return a worker's queues, its workflows, and those that it executes only as children, from its columns."""
+    """Return three sorted tuples: a worker's queues, its selected workflows, and those it executes only as children.
+
+    The arguments are the JSON columns of the worker's row.
+    """
     selected, definitions = definitions_in(workflows, accepts)
-    served = {definition.queue for definition in definitions.values()} | queues_in(queues, accepts)
-    return tuple(sorted(served)), tuple(sorted(selected)), tuple(sorted(definitions.keys() - selected))
+    served_queues = {definition.queue for definition in definitions.values()} | queues_in(queues, accepts)
+    return tuple(sorted(served_queues)), tuple(sorted(selected)), tuple(sorted(definitions.keys() - selected))
 
 
 def split_worker_problem(problem: str) -> tuple[str, str]:
-    """Return the cause in the `problem` of a worker, and the remedy, which is its last sentence."""
+    """Split the `problem` of a worker into its cause and its remedy, which is the last sentence."""
     cause, _, remedy = problem.rpartition(". ")
     return cause, remedy
 
 
-def _problem(blocked_s: int | None, abandoned: int) -> str | None:
+def _problem(blocked_s: int | None, abandoned_threads: int) -> str | None:
+    """Describe why a worker does not work properly; None if it does.
+
+    `blocked_s` is None for a responsive worker. Each text must end with its remedy as a separate sentence, on which
+    `split_worker_problem` relies.
+    """
     if blocked_s is not None:
         return (
             f"has not responded for {blocked_s} s: its event loop is blocked, or its process is frozen or in a "
             f"debugger; its log names a step that blocks. Restart it, or take its runs away with 'osp evict'"
         )
-    if abandoned > limits.ABANDONED_THREADS:
+    if abandoned_threads > limits.ABANDONED_THREADS:
         return (
-            f"takes no runs: it has {abandoned} abandoned threads, over the limit ABANDONED_THREADS = "
+            f"takes no runs: it has {abandoned_threads} abandoned threads, over the limit ABANDONED_THREADS = "
             f"{limits.ABANDONED_THREADS}; its log names their steps. Restart it"
         )
     return None
