@@ -452,7 +452,6 @@ class EmbeddedEngine:
         return await self._schedule(partial(schedules.change, name=name, action=action), by)
 
     async def _schedule(self, act: Callable[..., Schedule], by: str | None) -> ScheduleInfo:
-        """Commit a change to a schedule, set the timer for its next tick, and return its description."""
         saved = await self._write_schedule(act, by)
         if self._membership is not None:
             self.timers.note(saved.next_at)
@@ -490,7 +489,6 @@ class EmbeddedEngine:
                 self.worker.claimer.on_peers_changed([])  # or it would leave runs to other workers for a while
 
     def _note_schedules(self) -> None:
-        """On SQLite, set the timer for the next tick of any schedule."""
         if self.store.path is not None:  # SQLite does not signal the schedules that other processes create
             self.timers.note(schedules.next_due(self.store.loop_reader.rows, self.clock.now()))
 
@@ -532,7 +530,6 @@ class EmbeddedEngine:
         return await self._fill(RequestPage(filter, limit, cursor, self.clock.now()))
 
     async def _fill(self, page: RunPage | RequestPage) -> Page[Any]:
-        """Read until the page is complete, which may take several reads, and return it."""
         self._check_open()
         while not await self.readers.read(page.read, page.needs if isinstance(page, RequestPage) else None):
             pass

@@ -402,7 +402,7 @@ def _connections_to(path: str) -> int:
 
 
 def _forget_after_fork() -> None:
-    """Close the inherited descriptors in a forked child, or the parent's workers would seem to outlive it."""
+    """Close the inherited descriptors in a forked child, so that the parent's locks end with the parent."""
     for locks in _held.values():
         locks.close()
     _held.clear()
