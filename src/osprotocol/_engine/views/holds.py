@@ -24,7 +24,7 @@ WITHOUT_NAME = "it waits for a run of another workflow, which is paused or needs
 
 
 def describe_queue_pause(reader: Reader, state: RunState) -> str | None:
-    """Return which paused queue or workflow holds a run, if one does."""
+    """Describe the paused queue or workflow that holds a run or an ancestor; None if there is no such pause."""
     if (paused := pause_of(reader, state)) is None:
         return None
     text = describe_pause(paused.pause.kind, paused.pause.name)

@@ -181,7 +181,7 @@ class RunPage:
         return None if is_before_period else (first, last)
 
     def _rows_to_read(self, missing_count: int) -> int:
-        """Return how many rows to select: a whole batch if `_matching` will drop some."""
+        """Return how many rows to select: the missing number, or a whole batch if `_matching` will drop some."""
         if self._is_searching:
             return limits.PAGE_SIZE
         return missing_count if self._failure is None else _FAILURES_AT_ONCE
@@ -195,7 +195,7 @@ class RunPage:
         return reader.rows_for_display(sql, (first_key, last_key, *self._values))
 
     def _matching(self, reader: Reader, rows: list[tuple[Any, ...]], limit: int) -> list[tuple[Any, ...]]:
-        """Apply the filters that SQL cannot: the reason of a failure, and the search of arguments."""
+        """Return up to `limit` rows that pass the filters that SQL cannot apply: failure reason and arguments."""
         if self._failure is not None:
             rows = [row for row in rows if self._matches_failure(row)]
         if not self._is_searching:
@@ -259,16 +259,16 @@ def prunable_keys(
 
 
 def count_and_ids(
-    reader: Reader, filter: Filter, dialect: Dialect, extra_condition: str, limit: int
+    reader: Reader, filter: Filter, dialect: Dialect, extra_sql: str, limit: int
 ) -> tuple[int, list[str]]:
-    """Return how many runs match a filter and `extra_condition`, and the ids of the oldest `limit` of them.
+    """Return how many runs match a filter and `extra_sql`, and the ids of the oldest `limit` of them.
 
-    `extra_condition` is inserted into the SQL, so it must never contain user input.
+    `extra_sql` is inserted into the SQL, so it must never contain user input.
     """
     where, values = conditions(filter, dialect)
     if keys_query := _keys(filter):
         where, values = [*where, f"r.key IN ({keys_query.sql})"], values + keys_query.values
-    sql = f"SELECT count(*) OVER (), r.id FROM runs r WHERE {' AND '.join((extra_condition, *where))} ORDER BY r.key LIMIT {limit}"  # noqa: S608
+    sql = f"SELECT count(*) OVER (), r.id FROM runs r WHERE {' AND '.join((extra_sql, *where))} ORDER BY r.key LIMIT {limit}"  # noqa: S608
     rows = reader.rows_for_display(sql, values)
     return scalar(rows, 0), [run_id for _, run_id in rows]
 
@@ -361,6 +361,7 @@ def one_of(column: str, values: Collection[str]) -> str:
 
 
 def _statuses(filter: Filter) -> tuple[RunStatus, ...]:
+    """Return the statuses that a filter selects; empty for all. A failure reason alone implies ``failed``."""
     return filter.status or (() if filter.failure is None else (RunStatus.FAILED,))
 
 

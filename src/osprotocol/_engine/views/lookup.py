@@ -44,7 +44,7 @@ def find_run(reader: Reader, run_id: str) -> RunState:
 
 
 def find_key(reader: Reader, run_id: str) -> int:
-    """Return the key of `find_run`, without a round trip for the run's requests."""
+    """Return the key of the run that `find_run` finds, without reading the run's requests if the id is complete."""
     # On a store without round trips, `prefetch` returns no rows, and `find_run` does the lookup.
     rows = reader.prefetch("load_run_by_id", [(run_id,)])
     return int(rows[0][RUN_KEY]) if rows else find_run(reader, run_id).key

@@ -32,6 +32,7 @@ def newest_child_ids(reader: Reader, run_id: str, limit: int) -> list[str]:
 
 
 def _outline(row: tuple[Any, ...]) -> Outline:
+    """Convert a row whose columns follow the fields of `Outline`, with the labels in place of the title."""
     run_id, workflow, labels, status, started_at, *flags = row
     title = str(RunLabels.parse_or_empty(labels).title or "")
     started = None if started_at is None else readable_moment(started_at)

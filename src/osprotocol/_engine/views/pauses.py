@@ -90,7 +90,7 @@ def _has_workflow(peer: Peer, name: str) -> bool:
 
 
 def pause_of(reader: Reader, run: RunState) -> PausedRun | None:
-    """Return what `Pauses.find_paused` does, for the stored pauses and the code of the workers."""
+    """Return the run or nearest ancestor whose queue or workflow is paused, with that pause; otherwise None."""
     if not (pauses := stored_pauses(reader)):
         return None
     return pauses.find_paused(run, reader.load, declared_queues(reader.rows_for_display("living_workers")).get)

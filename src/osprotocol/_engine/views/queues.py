@@ -193,6 +193,7 @@ class _QueueStatusReader:
         return names if self._wanted is None else [name for name in self._wanted if name in names]
 
     def _lane(self, workflow: str, chosen_queue: str | None = None) -> _Lane:
+        """Return a workflow's lane in the chosen queue, or else in its declared queue. Create it if needed."""
         lane = self._lanes[workflow, chosen_queue or self._declared.get(workflow, DEFAULT_QUEUE)]
         lane.is_chosen |= chosen_queue is not None
         return lane
@@ -223,6 +224,7 @@ class _QueueStatusReader:
                 lane.ready_by_instant[schedule.next_at] += 1
 
     def _add_paused(self, pauses: list[PauseInfo]) -> None:
+        """Give each pause a lane. A paused queue without workflows gets a lane with an empty workflow name."""
         for name in (pause.name for pause in pauses if pause.kind == "workflow"):
             self._lane(name)
         for queue in {pause.name for pause in pauses if pause.kind == "queue"} - {queue for _, queue in self._lanes}:

@@ -71,7 +71,7 @@ class StoredUpdate(Update):
         self._kept, self._reader = self.read(), reader
 
     async def preload(self, readers: ReaderPool) -> None:
-        """Read and cache the snapshot off the event loop, which a server that hangs would block."""
+        """Read and cache the snapshot through the pool, so that a hanging database cannot block the event loop."""
         if self._kept is None and not self.is_damaged:
             self._kept = await readers.read_small(lambda reader: StoredUpdate(reader, self.state).read(), needs=())
 

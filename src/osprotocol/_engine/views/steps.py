@@ -89,9 +89,9 @@ class StepRecords:
         return [*with_checkpoints(self.records.values(), self.checkpoints), *self.unrecorded()]
 
     def unrecorded(self) -> list[StepRecord]:
-        """Return the records that end the list: steps of which only a checkpoint tells, and then the skipped undos.
+        """Return the records that end the list: steps known only from a checkpoint, and then skipped undos.
 
-        The journal lacks a step that was cut off in its first moments, and forgets one that a retry executes again.
+        A step has no record if it was cut off in its first moments, or if a retry has set it aside to execute it again.
         """
         missing = (checkpoint for checkpoint in self.checkpoints if checkpoint.position not in self.records)
         return [*map(self._record_of, missing), *self.skipped]
