@@ -258,17 +258,15 @@ def prunable_keys(
     return [key for (key,) in reader.rows(sql, (after, last, *values))]
 
 
-def count_and_ids(
-    reader: Reader, filter: Filter, dialect: Dialect, extra_sql: str, limit: int
-) -> tuple[int, list[str]]:
-    """Return how many runs match a filter and `extra_sql`, and the ids of the oldest `limit` of them.
+def count_and_ids(reader: Reader, filter: Filter, dialect: Dialect, also: str, limit: int) -> tuple[int, list[str]]:
+    """Return how many runs match a filter and the SQL condition `also`, and the oldest `limit` of their ids.
 
-    `extra_sql` is inserted into the SQL, so it must never contain user input.
+    `also` is inserted into the query as text, so it must never contain user input.
     """
     where, values = conditions(filter, dialect)
     if keys_query := _keys(filter):
         where, values = [*where, f"r.key IN ({keys_query.sql})"], values + keys_query.values
-    sql = f"SELECT count(*) OVER (), r.id FROM runs r WHERE {' AND '.join((extra_sql, *where))} ORDER BY r.key LIMIT {limit}"  # noqa: S608
+    sql = f"SELECT count(*) OVER (), r.id FROM runs r WHERE {' AND '.join((also, *where))} ORDER BY r.key LIMIT {limit}"  # noqa: S608
     rows = reader.rows_for_display(sql, values)
     return scalar(rows, 0), [run_id for _, run_id in rows]
 

@@ -34,9 +34,7 @@ def count(reader: Reader, now: int, workflows: Container[str] | None = None) -> 
     queries: list[tuple[Any, ...]] = [("count_runs",), ("newest_answers", _NEWEST), ("newest_lengths", _NEWEST)]
     queries.append(("count_requests" if workflows is None else "count_requests_by_workflow", now + _HOUR_US))
     queries.append(("count_failed" if workflows is None else "count_failed_by_workflow", now - 24 * _HOUR_US))
-    counts, answers, durations, requests, failures = reader.map(
-        lambda query_and_arguments: rows(*query_and_arguments), queries
-    )
+    counts, answers, durations, requests, failures = reader.map(lambda query_spec: rows(*query_spec), queries)
     waits = _waits_ms(answers)
     if workflows is None:  # these queries return one row of totals, and need not look up each request's run
         [(open_count, oldest_opened_at, expiring_count)], [(failed_count,)] = requests, failures

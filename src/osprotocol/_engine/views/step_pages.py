@@ -114,12 +114,8 @@ def step_page(reader: Reader, run: RunState, after: int, limit: int) -> Page[Ste
 
 def _with_their_checkpoints(reader: Reader, run: RunState, records: list[StepRecord]) -> list[StepRecord]:
     """Return the records with their checkpoints. Only the checkpoints of steps that have not completed are checked."""
-    unfinished_positions = {record.key for record in records if record.status != "completed"}
-    return (
-        with_checkpoints(records, shown_checkpoints(reader, run, unfinished_positions.__contains__))
-        if unfinished_positions
-        else records
-    )
+    unfinished = {record.key for record in records if record.status != "completed"}
+    return with_checkpoints(records, shown_checkpoints(reader, run, unfinished.__contains__)) if unfinished else records
 
 
 def _unrecorded(reader: Reader, run: RunState) -> list[StepRecord]:
