@@ -1,4 +1,11 @@
-"""What an answer needs beyond the state of its run: a look at child runs and closed requests, and a log line."""
+"""The checks and the log message around a person's answer that need more than the state of its run.
+
+`decide` sees only one run and its open requests. These functions also read child runs and closed requests, and
+`_engine/run_commands.py` calls them in the transaction of the answer.
+
+An *interrupt* is an input request that also accepts approve and reject, meaning True and False, such as the one that
+LangGraph's ``interrupt()`` opens. See `_lifecycle/interrupts.py`.
+"""
 
 from __future__ import annotations
 
@@ -15,10 +22,10 @@ from osprotocol.errors import RequestNotFoundError
 
 
 def check_no_approval_below(transaction: Transaction, run: RunState, command: c.Command) -> None:
-    """Keep a vote that names only the run from its interrupt, while it may be meant for the approval of a child.
+    """Reject a vote without a request id if it would answer an interrupt, but may be meant for a child's approval.
 
     Raises:
-        RequestNotFoundError: a run below has an open approval.
+        RequestNotFoundError: the vote would go to an interrupt of the run, and a descendant has an open approval.
     """
     if not isinstance(command, c.Vote) or command.request_id is not None:
         return
@@ -34,17 +41,24 @@ def check_no_approval_below(transaction: Transaction, run: RunState, command: c.
 
 
 def raise_if_decided(transaction: Transaction, key: int, command: c.Vote | c.Respond | c.Delegate) -> None:
-    """For an answer that no request waits for, raise the error that says how the last request was decided."""
+    """Raise the error that says how the run's last request of the matching kind was decided, if it was.
+
+    It is called after an answer has found no open request, to replace that error with a more helpful one.
+    """
     kinds = {c.Vote: ("approval",), c.Respond: ("input", "attention")}.get(type(command), ("approval", "input"))
     requests = [request for request in transaction.requests(key) if counts_as(request, kinds)]
     state = transaction.state(key)
     if requests:
-        answered = [response["by"] for response in decode(requests[-1].responses)]
-        check_not_decided(state.id, state.is_final, requests[-1].id, requests[-1].status, answered)
+        responders = [response["by"] for response in decode(requests[-1].responses)]
+        check_not_decided(state.id, state.is_final, requests[-1].id, requests[-1].status, responders)
 
 
 def log_answer(transaction: Transaction, command: c.Command, decision: Decision) -> None:
-    """Log the True or False that a vote has given an interrupt, or warn of a refusal that it has got as text."""
+    """Log the True or False that a vote has given to an interrupt, or warn if a typed answer reads like a no.
+
+    A text such as "no" is true in ``if interrupt(...)``, which the person probably did not intend. Other commands log
+    nothing.
+    """
     is_recorded = bool(decision.events) and decision.error is None
     if not (isinstance(command, c.Vote | c.Respond) and is_recorded and is_interrupt(decision.reply)):
         return
@@ -52,10 +66,10 @@ def log_answer(transaction: Transaction, command: c.Command, decision: Decision)
         return
     answer = decode(decision.reply.answer)
     if isinstance(command, c.Vote):
-        level, shown = "info", str(answer)
+        level, description = "info", str(answer)
     elif is_refusal(answer):
-        level, shown = "warning", f"the text {answer[:40]!r}, not False; {TEXT_IS_TRUE}"
+        level, description = "warning", f"the text {answer[:40]!r}, not False; {TEXT_IS_TRUE}"
     else:
-        return  # other answers may be private, and logs travel further than requests
-    text = f"{command.by} answered interrupt {decision.reply.id} with {shown}"
+        return  # Other answers may be private, and logs reach more readers than requests do.
+    text = f"{command.by} answered interrupt {decision.reply.id} with {description}"
     transaction.log(LogRow(decision.state.key, transaction.now, level, text, decision.state.attempt))

@@ -1,4 +1,12 @@
-"""Which records of a run its retry or fork keeps, and whether the run can be continued at all."""
+"""Decides which records of a run its retry or fork keeps, and rejects a run that cannot be continued.
+
+A manual *retry* is a new run that continues a failed or cancelled run. It keeps what the failure has left valid, as
+`plan_retry` determines. A *fork* is a new run that keeps the journal up to a chosen step. `retry_fork.py` calls these
+functions, and `inheritance.py` copies the resulting `History` to the new run.
+
+A run's *cleanup* is what its code did after it received a cancel. Cleanup steps may have undone earlier work, whose
+results a retry would still replay. So a run cannot be retried once such a step has begun.
+"""
 
 from __future__ import annotations
 
@@ -28,13 +36,16 @@ from osprotocol.protocol.run import RunStatus
 
 _USE_FORK = f"use fork(after_step=...) with an earlier step, but check first: {_prices.FORK}"
 _EXECUTED = ("step.started", "step.retrying", "step.completed", "step.failed", "child.started")
+"""The types of the events which show that a step or child run has begun."""
 
 
 def kept_for_retry(transaction: Transaction, state: RunState, events: list[Event]) -> History:
-    """Return the records that the retry of a failed or cancelled run keeps.
+    """Return the history that the retry of a failed or cancelled run begins with.
+
+    `events` are those of the run's current chapter.
 
     Raises:
-        InvalidTransitionError: it has not ended, an undo was skipped, or its cleanup steps have run.
+        InvalidTransitionError: the run has not ended, an undo of a saga has not run, or cleanup steps have run.
     """
     if not state.is_final:
         raise InvalidTransitionError(state.id, "retry", state.status.value)
@@ -54,7 +65,10 @@ def kept_for_retry(transaction: Transaction, state: RunState, events: list[Event
 
 
 def plan_for_retry(state: RunState, events: list[Event]) -> tuple[History, RetryPlan]:
-    """Return the history from which a run's retry begins, and its plan. This does not check that a retry is allowed."""
+    """Return a run's history without its cleanup, and the plan for its retry, which is not applied yet.
+
+    This does not check that a retry is allowed.
+    """
     return _plan(state, _Cleanup(state, events))
 
 
@@ -67,8 +81,9 @@ def _plan(state: RunState, cleanup: _Cleanup) -> tuple[History, RetryPlan]:
 def may_reject_retry(transaction: Transaction, state: RunState) -> bool:
     """Return whether `kept_for_retry` or `check_children` could reject an ended run, without reading its journal.
 
-    They reject only because of a saga, the cleanup after a cancel, or a child run that is unfinished, cancelled or
-    continued. A retry or fork may have inherited the records of its source's children, so those count too.
+    Those functions reject only because of a saga, the cleanup after a cancel, or a child run that is unfinished,
+    cancelled or continued. Any new reason has to be added here too. A retry or fork may have inherited the records of
+    its source's children, so the sources are checked as well.
     """
     if state.status is RunStatus.CANCELLED or state.cancel != "none":
         return True
@@ -82,32 +97,51 @@ def may_reject_retry(transaction: Transaction, state: RunState) -> bool:
 
 
 class _Cleanup:
-    """What a run did once its code had got a cancel. Rolling back is no part of it: a retry begins that saga again."""
+    """Separates what a run did after its code received a cancel from the rest of its events.
+
+    The rollback of a saga does not count as cleanup, because a retry begins that saga again. A run that has received no
+    cancel has an empty cleanup.
+    """
 
     def __init__(self, state: RunState, events: list[Event]) -> None:
-        delivered = next((number for number, event in enumerate(events) if event.type == CANCEL), len(events))
-        self._before = events[:delivered]
-        self._since = events[delivered:]
+        cancel_index = next((index for index, event in enumerate(events) if event.type == CANCEL), len(events))
+        self._before = events[:cancel_index]
+        self._since = events[cancel_index:]
+        """The events from the delivery of the cancel on, which is the first of them; empty without a cancel."""
         may_have_rollback = bool(self._since) and state.format >= SAGAS
         history = read_journal(events if may_have_rollback else ())
         self._blocks = history.saga_blocks()
         self._incomplete = {position for position, block in self._blocks.items() if block.completed is None}
+        """The positions of the sagas that have not completed."""
         self._handlers = self._harmless_handlers(history)
 
     def _harmless_handlers(self, history: History) -> set[str]:
-        """Return the positions that follow an interrupted saga, if the retry keeps no work that they could undo.
+        """Return the positions of the operations that follow a saga which was rolled back after the cancel.
 
-        It then treats them as it does the handlers of a failure.
+        A step in an ``except`` block around the saga is an example. These operations are harmless if the retry keeps no
+        step or child run that they could have undone, and the retry then treats them like the handlers of a failure.
+        Otherwise the result is empty, and they count as cleanup.
         """
-        ends = {position: block.rolled_back for position, block in self._blocks.items()}
-        interrupted = [position for position, end in ends.items() if end and end.number > self._since[0].number]
+        rollback_end_by_saga = {position: block.rolled_back for position, block in self._blocks.items()}
+        interrupted = [
+            position for position, end in rollback_end_by_saga.items() if end and end.number > self._since[0].number
+        ]
         handlers = set(behind(history.recorded, interrupted))
-        others = (record for at, record in history.recorded.items() if not (at in handlers or self._is_of_saga(at)))
+        others = (
+            record
+            for position, record in history.recorded.items()
+            if not (position in handlers or self._is_of_saga(position))
+        )
         keeps_work = any(record.is_call for record in (*others, *history.reusable))
         return set() if keeps_work else handlers
 
     def other_events(self) -> list[Event]:
-        """Return the events without it. Unless it `has_run`, a step that ended after the cancel had begun before."""
+        """Return the run's events without those of the cleanup.
+
+        Some events after the cancel stay: late results, postponements, the markers of checkpoints, the harmless
+        handlers, and the records of incomplete sagas. Unless `has_run` is true, a step that ended after the cancel had
+        begun before it.
+        """
         later = (
             event
             for event in self._since
@@ -120,12 +154,17 @@ class _Cleanup:
 
     @property
     def has_run(self) -> bool:
-        """Whether it has begun a step or child run, which may have undone work that a retry would keep."""
+        """Whether the cleanup has begun a step or child run, which may have undone work that a retry would keep."""
+        # The steps that only store what a cancelled agent has done undo nothing.
         positions = (position for position, name in self._begun() if not name.startswith(STOPPED_TURN))
         return not all(position in self._handlers or self._is_of_saga(position) for position in positions)
 
     def _begun(self) -> Iterator[tuple[str, str]]:
-        """Yield the position and name of each step and child run. One that was cut off may have had its effect too."""
+        """Yield the position and name of each step and child run that the events after the cancel show.
+
+        This includes the steps that began after the cancel and are only known to have been running, since they may have
+        had their effect too.
+        """
         for event in self._since:
             if event.type in _EXECUTED:
                 yield event.position or "", event.name or ""
@@ -143,19 +182,24 @@ class _Cleanup:
 
 
 def _causes_of_end(state: RunState, history: History) -> tuple[str, ...] | None:
-    """Return the positions of the outcomes that ended a run; None if its timeout or a cancel did."""
+    """Return the positions of the operations whose outcomes ended a run.
+
+    The tuple is empty if the code raised an error of its own. None means that the run's timeout or a cancel ended the
+    run.
+    """
     details = (decode(state.error) or {}).get("details") or {}
     if "position" in details:
         return details["position"], *details.get("others", ())
     if state.status is RunStatus.FAILED and "timeoutMs" not in details:
         return ()
     if state.cancel_by is None and (rejected := _rejected(history)):
-        return (rejected,)  # so that the retry asks again
+        # Nobody cancelled the run, so an uncaught rejection did. As a cause, that approval is requested again.
+        return (rejected,)
     return None
 
 
 def _rejected(history: History) -> str | None:
-    """Return the position of the last approval that was delivered as not approved."""
+    """Return the position of the last approval that the code received as not approved; None if there is none."""
     for position in reversed(history.order):
         record = history.recorded[position]
         if (
@@ -168,10 +212,10 @@ def _rejected(history: History) -> str | None:
 
 
 def check_children(transaction: Transaction, state: RunState, kept: History) -> None:
-    """Reject the retry of a run whose child runs cannot be continued: each would end the new run at once.
+    """Reject the retry of a run with a child run that cannot be continued, which would end the new run at once.
 
     Raises:
-        InvalidTransitionError: one of them has run its cleanup, or has a retry that has not ended.
+        InvalidTransitionError: the newest retry of such a child has not ended, or the child's cleanup steps have run.
     """
     for record in kept.reusable:
         begun = record.begun if record.kind == "child" and record.completed is None else None
@@ -187,7 +231,14 @@ def check_children(transaction: Transaction, state: RunState, kept: History) -> 
 
 
 def last_kept(events: list[Event], after_step: str | None) -> int:
-    """Return the number of the last event that a fork copies: the one that completed the named step."""
+    """Return the number of the last event that a fork copies; 0 if the fork starts from the beginning.
+
+    That is the event which completed `after_step`, a step's name or position, or the end of a saga that follows it
+    directly.
+
+    Raises:
+        InvalidOptionError: `after_step` does not name exactly one successful step, or a saga was open at that point.
+    """
     if after_step is None:
         return 0
     history = read_journal(events)
@@ -199,10 +250,13 @@ def last_kept(events: list[Event], after_step: str | None) -> int:
     return last
 
 
-def _with_ends_of_sagas(history: History, step: int) -> int:
-    """Return the number of a step's record, or that of the end of the sagas that complete right after it."""
-    last = step
-    later = (record.last for record in history.recorded.values() if record.last.number > step)
+def _with_ends_of_sagas(history: History, step_number: int) -> int:
+    """Return `step_number`, or the number of the event that completes the last saga to end right after that step.
+
+    This lets a fork name the last step of a saga. Only registered undos and generated values may lie in between.
+    """
+    last = step_number
+    later = (record.last for record in history.recorded.values() if record.last.number > step_number)
     for event in sorted(later, key=lambda event: event.number):
         if event.type == saga_records.COMPLETED:
             last = event.number
@@ -212,7 +266,10 @@ def _with_ends_of_sagas(history: History, step: int) -> int:
 
 
 def _check_no_saga_is_open(kept: list[Event], after_step: str) -> None:
-    """Reject a fork that would keep work that its source undoes, or could undo work that its source keeps."""
+    """Reject a fork whose `kept` events end inside a saga.
+
+    Such a fork would keep work that its source undoes, or could undo work that its source keeps.
+    """
     for block in read_journal(kept).saga_blocks().values():
         if block.is_open:
             problem = "ended while a saga was open, and a fork cannot keep a part of a saga"
@@ -221,10 +278,15 @@ def _check_no_saga_is_open(kept: list[Event], after_step: str) -> None:
 
 
 def _named_step(events: list[Event], history: History, after_step: str) -> Recorded:
+    """Return the record of the operation whose name or position is `after_step`.
+
+    Raises:
+        InvalidOptionError: no completed operation matches, several do, or the match has failed or ran as cleanup.
+    """
     named = (record for position, record in history.recorded.items() if after_step in (position, record.name))
     ended = [record for record in named if record.completed is not None and record.kind != saga_records.SAGA]
-    cancelled = next((event.number for event in events if event.type == CANCEL), events[-1].number)
-    if ended and all(record.last.number > cancelled for record in ended):
+    cancel_number = next((event.number for event in events if event.type == CANCEL), events[-1].number)
+    if ended and all(record.last.number > cancel_number for record in ended):
         raise InvalidOptionError("after_step", f"{after_step!r} ran as cleanup after a cancel; name an earlier step")
     if len(ended) != 1:
         problem = "is not a completed step of the run" if not ended else "matches several steps; use the step's key"
@@ -236,7 +298,7 @@ def _named_step(events: list[Event], history: History, after_step: str) -> Recor
 
 
 def kept_for_fork(events: list[Event]) -> History:
-    """Return the records that a fork keeps: the operations that are complete in these events."""
+    """Return the history that a fork begins with: the operations that have an outcome in `events`."""
     history = read_journal(events)
     history.drop_unfinished()
     return history

@@ -1,7 +1,13 @@
-"""Runs that meet new code: logs a move to another version, and wakes a parked run for its unread messages.
+"""Handles runs that meet newly deployed code: wakes parked runs for their messages, and logs version changes.
 
-The sender checks the runs that its message is for. A worker checks all runs when the deployed code changes, and each
-run that it parks beside other code. Once the newest code has executed a run, no message wakes it this way.
+A parked run wakes only for the messages that its code was waiting for. New code may wait for a message that the old
+code ignored, so a parked run with an unread message is woken once for the newest code.
+
+Three callers check for that. The sender of a message checks the runs that it addresses. A worker checks all parked runs
+when the deployed code changes, and each run that it parks while other workers have different code. Once the newest code
+has executed a run, no message wakes the run in this way.
+
+A *source version* identifies a workflow's code, and also changes with an edit that keeps the declared version.
 """
 
 from __future__ import annotations
@@ -21,31 +27,48 @@ from osprotocol._values.json import decode, encode
 
 
 def _last_claim(transaction: Transaction, run: RunState) -> Any:
+    """Return the data of a run's last ``run.claimed`` event; an empty dict if the run was never claimed."""
     return decode(scalar(transaction.rows("last_claim", run.key), "{}"))
 
 
 def newer_code(transaction: Transaction, run: RunState) -> str | None:
-    """Return the newest edition that would execute a run, unless that has executed it last or has handed it back."""
+    """Return the newest source version with which a live worker would execute a run, if the run should try it.
+
+    Workers with the version that the run started with take precedence. Returns None if no worker would execute the run,
+    or if the newest code has executed it last. It is also None if the newest code did not match the journal, and the
+    code that executed the run last is still deployed.
+    """
     transaction.expect("last_claim", run.key)
-    living = transaction.rows("living_workers")
-    found = definitions_elsewhere(living, None, run, transaction.state_if_any, 0)  # also workers that are silent
-    codes = [one.source_version for one in found if run.version is not None and one.version == run.version]
-    codes, claim = codes or [one.source_version for one in found], _last_claim(transaction, run)
-    last = claim.get("edition", claim.get("code"))
-    if set(codes) <= {last}:
+    worker_rows = transaction.rows("living_workers")
+    # Passing 0 as the time includes the workers whose heartbeat is overdue.
+    definitions = definitions_elsewhere(worker_rows, None, run, transaction.state_if_any, 0)
+    source_versions = [
+        definition.source_version
+        for definition in definitions
+        if run.version is not None and definition.version == run.version
+    ]
+    source_versions, claim = (
+        source_versions or [definition.source_version for definition in definitions],
+        _last_claim(transaction, run),
+    )
+    # "edition" is the stored key of the source version. A claim without that key has only "code".
+    last_version = claim.get("edition", claim.get("code"))
+    if set(source_versions) <= {last_version}:
         return None
     # Code is as old as the first worker that had it, so an old worker that restarts changes nothing.
-    known = (known_in(accepts).get(run.workflow) for _, accepts in transaction.rows("code_of_workers"))
-    by_age = [one.source_version for one in known if one is not None]
-    newest = max(codes, key=lambda code: by_age.index(code) if code in by_age else -1)
-    code = next(one.code for one in found if one.source_version == newest)
-    if newest == last or (last in codes and code in read_journal(transaction.journal(run.key)).mismatched_codes):
+    all_definitions = (known_in(accepts).get(run.workflow) for _, accepts in transaction.rows("code_of_workers"))
+    oldest_first = [definition.source_version for definition in all_definitions if definition is not None]
+    newest = max(source_versions, key=lambda version: oldest_first.index(version) if version in oldest_first else -1)
+    newest_code = next(definition.code for definition in definitions if definition.source_version == newest)
+    if newest == last_version or (
+        last_version in source_versions and newest_code in read_journal(transaction.journal(run.key)).mismatched_codes
+    ):
         return None
     return newest
 
 
 def wake(transaction: Transaction, keys: Iterable[int]) -> None:
-    """Wake those of some runs that older code has parked, and that have an unread message."""
+    """Wake each of these runs that older code has parked and that has an unread message."""
     transaction.for_each(_wake, list(keys))
 
 
@@ -57,23 +80,37 @@ def _wake(transaction: Transaction, key: int) -> None:
 
 
 def wake_parked(transaction: Transaction, keys: list[int]) -> None:
-    """As `wake`, for runs of which few have any messages."""
+    """Do the same as `wake`, for runs of which few have messages. One query first excludes those that have none."""
     wake(transaction, transaction.keys("runs_with_messages", encode(keys)))
 
 
-def is_woken_for_other(transaction: Transaction, run: RunState, code: str) -> bool:
-    """Return whether a run is ready only so that other code than this can read its messages."""
-    fresh = [one.value for it in transaction.altered if it.state is run for one in it.events if one.number == run.wake]
-    cause = fresh[0] if fresh else scalar(transaction.rows("cause_of_wake", run.key, run.wake), None)
-    return cause == c.BY_NEW_CODE and newer_code(transaction, run) not in (None, code)
+def is_woken_for_other(transaction: Transaction, run: RunState, source_version: str) -> bool:
+    """Return whether a run was woken for newer code than `source_version`, and so should be left to that code."""
+    # The event that woke the run may be part of this transaction, and so not be stored yet.
+    unstored_causes = [
+        event.value
+        for dirty in transaction.altered
+        if dirty.state is run
+        for event in dirty.events
+        if event.number == run.wake
+    ]
+    cause = (
+        unstored_causes[0] if unstored_causes else scalar(transaction.rows("cause_of_wake", run.key, run.wake), None)
+    )
+    return cause == c.BY_NEW_CODE and newer_code(transaction, run) not in (None, source_version)
 
 
 def log_move(transaction: Transaction, run: RunState, version: str | None, events: list[Event]) -> None:
-    """Note in the log of a claimed run if it had another version so far. `events` are those before the claim."""
+    """Log to a run that was just claimed that it has moved to another version, if it has.
+
+    `version` is what the claiming worker's workflow declares, and `events` are the events before this claim.
+    """
     claims = [event.value for event in events if event.type == "run.claimed"]
-    last = (decode(claims[-1]) if claims else _last_claim(transaction, run)).get("code") or run.version
-    if last != version and (version is not None or last == run.version):
+    previous = (decode(claims[-1]) if claims else _last_claim(transaction, run)).get("code") or run.version
+    # A claim's code is a version or a digest of the source. For code without a version, log only if the previous code
+    # is known to be a version, so that a mere edit is not logged as a move.
+    if previous != version and (version is not None or previous == run.version):
         target = "code without a version" if version is None else f"version {version!r}"
         transaction.log(
-            LogRow(run.key, transaction.now, "info", f"moved from version {last!r} to {target}", run.attempt)
+            LogRow(run.key, transaction.now, "info", f"moved from version {previous!r} to {target}", run.attempt)
         )

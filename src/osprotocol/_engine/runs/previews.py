@@ -1,4 +1,9 @@
-"""Whether an action on a run would be accepted, and what a retry would repeat. The rules themselves answer."""
+"""Previews an action on a run: whether the action would be accepted, and which sagas a retry would repeat.
+
+The console offers only the actions that would succeed. To avoid a second copy of their rules, this module executes the
+real rules in a `Preview`, which is a transaction on a reader's snapshot that stores nothing. A `Budget` bounds how much
+a preview may read.
+"""
 
 from __future__ import annotations
 
@@ -21,47 +26,50 @@ from osprotocol.errors import CorruptDatabaseError, OSProtocolError, RunError, U
 from osprotocol.protocol.run import RunStatus
 
 FOR_ONE_RUN = Budget(queries=2_000, events=20_000)
+"""The budget for a page or command about a single run."""
 FOR_EACH_OF_MANY = Budget(queries=100, events=500)
-"""A list has many rows, and refreshes itself."""
+"""The budget for each run in a list. It is small, because a list has many rows and refreshes itself."""
 
 
 class Fork(NamedTuple):
-    """A person's fork, which keeps the steps up to `after_step`, or none."""
+    """A fork to preview, by the person `by`. It keeps the steps up to `after_step`, or no steps if that is None."""
 
     by: str
     after_step: str | None = None
 
 
 def rejection_of(
-    preview: Preview, run: RunState, command: c.ControlCommand | Fork, who: Acting | None
+    preview: Preview, run: RunState, command: c.ControlCommand | Fork, actor: Acting | None
 ) -> OSProtocolError | None:
-    """Return the error that a command would raise now; None if it would be accepted.
+    """Return the error that a command of `actor` would raise now; None if the command would be accepted.
 
     Raises:
-        OverBudgetError: only the command itself can tell.
+        OverBudgetError: the answer needs more reads than the budget allows, so only trying the command can show it.
     """
     try:
         match command:
             case Fork(by, after_step):
-                retry_fork.check(preview, run.key, retry_fork.NewRun("", "fork", after_step, False, by, who))
+                retry_fork.check(preview, run.key, retry_fork.NewRun("", "fork", after_step, False, by, actor))
             case c.RetryRun(by, again):
                 preview.expect_retry_reads(run)
-                retry_fork.check(preview, run.key, retry_fork.NewRun("", "retry", None, again, by, who))
+                retry_fork.check(preview, run.key, retry_fork.NewRun("", "retry", None, again, by, actor))
             case _:
-                preview.apply(run.key, command, actor=who)
+                preview.apply(run.key, command, actor=actor)
     except (RunError, UsageError, CorruptDatabaseError) as error:
         return error
     return None
 
 
 def read_repeated_sagas(reader: Reader, now: int, run_id: str, retry_id: str | None = None) -> RepeatedSagas | None:
-    """Return the sagas that a run's retry repeats; None if the records that would tell are gone, damaged or too many.
+    """Return a summary of the rolled-back sagas that a run's retry executes again, including those of child runs.
+
+    Returns None if the run is deleted, or its records are damaged or too many to read.
 
     Args:
         reader: the snapshot to read.
         now: the current time.
-        run_id: the failed or cancelled run.
-        retry_id: its retry, if that exists already.
+        run_id: the id of the failed or cancelled run.
+        retry_id: the id of its retry, if that exists already.
     """
     preview = Preview(reader, now, FOR_ONE_RUN)
     try:
@@ -76,6 +84,7 @@ def read_repeated_sagas(reader: Reader, now: int, run_id: str, retry_id: str | N
 
 
 def _may_have_sagas(preview: Preview, run: RunState) -> bool:
+    """Return whether the format of the run or of a descendant allows sagas. This reads no journal."""
     [(highest_format, _)] = preview.rows("family_summary", run.key)
     return bool(highest_format >= SAGAS)
 
@@ -99,7 +108,10 @@ def _repeated_sagas(preview: Preview, run: RunState, retry: RunState | None) -> 
 def _retried_children(
     preview: Preview, history: History, plan: RetryPlan, retry: RunState | None
 ) -> Iterator[RunState]:
-    """Yield the unsuccessful child runs that a retry continues. Those inside a repeated saga start anew instead."""
+    """Yield the failed and cancelled child runs that a retry continues.
+
+    The children inside a rolled-back saga are left out, because they start anew.
+    """
     undone = rolled_back(history.saga_blocks())
     for record in rollbacks.children_to_repeat(history, plan):
         if record.run_id is None or block_of(record.position, undone):
@@ -110,7 +122,10 @@ def _retried_children(
 
 
 def _newest_before(preview: Preview, run_id: str, retry: RunState | None) -> RunState | None:
-    """Return the last of a run's successors, or the run itself, without the successors that came after `retry`."""
+    """Return the last run in a run's chain of retries and forks that was created before `retry`.
+
+    That may be the run itself. With `retry` None, the whole chain counts. Returns None if the run is deleted.
+    """
     newest = preview.find(run_id)
     while newest is not None and newest.successor:
         successor = preview.find(newest.successor)

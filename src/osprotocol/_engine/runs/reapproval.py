@@ -1,4 +1,13 @@
-"""Decides which approvals and inputs a retry or fork must request again."""
+"""Decides which approvals and inputs a fork or a repeated retry must request again.
+
+A fork, or a second retry of the same run, may repeat work that was already done. If it inherited every approval, one
+vote for one payment would let anybody make further payments by forking after that vote. So the new run inherits a
+*decision*, which is an answered approval or input, only if the person who creates the run could have made that decision
+alone. The rule also covers the decisions in child runs. A first retry only continues the work, and keeps its decisions.
+
+A *gate* is an approval that was opened from outside the run's code. It has no position, and holds the whole run.
+`Review` handles the requests of the code, and `copy_gates` handles gates.
+"""
 
 from __future__ import annotations
 
@@ -30,21 +39,26 @@ from osprotocol.errors import InvalidTransitionError, _prices
 from osprotocol.protocol.run import RunStatus
 
 Judge = Callable[[RequestState], bool]
-"""Returns whether the person who creates a run could have decided an inherited request alone."""
+"""A function that returns whether the creator of a new run could have decided a request alone."""
 _MOST_WARNINGS = 20
+"""How many warnings a review logs to the new run at most."""
 
 
-def judge_for(transaction: Transaction, by: str, who: Acting | None) -> Judge:
-    """Return the judge for a run that a person creates. That person counts as one of its starters."""
+def judge_for(transaction: Transaction, by: str, actor: Acting | None) -> Judge:
+    """Return the `Judge` for a run that the person `by` creates.
+
+    The person counts as a starter of the run, so a four-eyes rule excludes them. Delegations and acting as a deputy do
+    not count. `actor` is the user for whom a server acts; None outside a server.
+    """
 
     def judge(request: RequestState) -> bool:
-        if request.required > 1 or (who is not None and not who.answers):
+        if request.required > 1 or (actor is not None and not actor.answers):
             return False
         rules = parse_rules(request.rules)
         rules = rules._replace(starters=(by, *rules.starters), handed=())
         unanswered = request._replace(rules=text_of(rules), responses="[]")
         eligibility = eligibility_of(
-            transaction.rows, by, [unanswered], transaction.now, strict=who is not None and who.strict
+            transaction.rows, by, [unanswered], transaction.now, strict=actor is not None and actor.strict
         )
         slot = voter_slot_of(unanswered, by, eligibility._replace(deputy_for=frozenset()))
         return isinstance(slot, VoterSlot)
@@ -53,138 +67,186 @@ def judge_for(transaction: Transaction, by: str, who: Acting | None) -> Judge:
 
 
 def deny_all(request: RequestState) -> bool:
-    """The judge for a run whose creator could answer no request. A message is no decision."""
+    """Return False for every request but a wait for a message, which is not a decision.
+
+    This is the `Judge` to use when no person creates the run, as with a child run.
+    """
     return request.kind == "message"
 
 
 class Review:
-    """Reviews the decisions, in a run and its descendants, that a fork or a repeated retry would rest on.
+    """Finds the decisions in a run and its descendants that a fork or a repeated retry must not inherit.
 
-    One vote authorizes one payment: otherwise anyone could make more by forking after it.
+    Call `drop_decisions` before the new run is created, and `warn` afterwards.
 
     Args:
-        rests_on_gate_by_key: lets reviews with the same judge share what they find in the predecessors of runs.
+        transaction: the commit, or a preview.
+        could_decide: returns whether a decision may be inherited.
+        rests_on_gate_by_key: a cache for `_rests_on_earlier_gate`, which reviews with the same `could_decide` may
+            share.
 
     Attributes:
-        repeats_children: it has marked a child run to be repeated, which workers of 0.3.0 would adopt.
+        repeats_children: whether the review has marked a child run to be repeated. A worker of 0.3.0 would reuse that
+            child instead, so the new run needs a newer format.
     """
 
     def __init__(
-        self, transaction: Transaction, judge: Judge, rests_on_gate_by_key: dict[int, bool] | None = None
+        self, transaction: Transaction, could_decide: Judge, rests_on_gate_by_key: dict[int, bool] | None = None
     ) -> None:
-        self._transaction, self._judge = transaction, judge
+        self._transaction, self._judge = transaction, could_decide
         self._rests_on_gate_by_key = {} if rests_on_gate_by_key is None else rests_on_gate_by_key
         self._warnings: dict[str, None] = {}
         self.repeats_children = False
 
     def drop_decisions(self, source: RunState, kept: History) -> None:
-        """Drop the decisions that the creator of the new run could not have made alone.
+        """Remove from `kept` the decisions that the creator of the new run could not have made alone.
 
-        The operations after them stay reusable, so a new approval repeats none of them.
+        A child run that is unfinished or depends on such a decision loses its outcome, and is marked to be repeated.
+        The operations after a dropped record stay reusable, so a new approval repeats none of them.
 
         Raises:
-            InvalidTransitionError: a child run that rests on a decision was deleted, or asking would split a saga.
+            InvalidTransitionError: a child run that depends on a decision was deleted, or asking again would split a
+                saga.
         """
-        dropped = set()
-        for one in self._records_of(source, kept):
-            if not self._must_ask(one):
+        dropped_positions = set()
+        for record in self._records_of(source, kept):
+            if not self._must_ask(record):
                 continue
-            if kept.recorded.get(one.position) is one:
-                dropped.add(one.position)
-            elif one.kind == "request":
-                kept.reusable.remove(one)
-            if one.kind == "child":  # in its record, so that it also holds for a retry of the new run
-                data = {"runId": _child_id(one), "repeat": "again" if one.completed is None else "fork"}
-                one.begun = (one.begun or one.last)._replace(type="child.started", value=encode(data))
-                one.completed, self.repeats_children = None, True
-        _check_sagas_stay_whole(source, source, kept, dropped)
-        later = dict.fromkeys((*behind(kept.recorded, dropped), *hosted_after(kept, dropped)))
-        kept.set_aside(sorted(dropped), [at for at in later if at not in dropped])
+            if kept.recorded.get(record.position) is record:
+                dropped_positions.add(record.position)
+            elif record.kind == "request":
+                kept.reusable.remove(record)
+            # The mark is stored in the child's record, so that it also applies to a retry of the new run.
+            if record.kind == "child":
+                marked_start = {"runId": _child_id(record), "repeat": "again" if record.completed is None else "fork"}
+                record.begun = (record.begun or record.last)._replace(type="child.started", value=encode(marked_start))
+                record.completed, self.repeats_children = None, True
+        _check_sagas_stay_whole(source, source, kept, dropped_positions)
+        later = dict.fromkeys((*behind(kept.recorded, dropped_positions), *hosted_after(kept, dropped_positions)))
+        kept.set_aside(sorted(dropped_positions), [position for position in later if position not in dropped_positions])
 
     def has_decisions(self, run: RunState) -> bool:
-        """Return whether the outcome of a run rests on a decision that has to be made again."""
+        """Return whether the outcome of a run depends on a decision that has to be made again.
+
+        The decision may be a request of the run or of a descendant, or a gate of the run or of a run that it continues.
+
+        Raises:
+            InvalidTransitionError: as in `drop_decisions`.
+        """
         history = read_journal(self._transaction.journal(run.key))
         records = self._records_of(run, history)
-        ended = (one for one in records if one.completed and (one.kind == "child" or one.name in decisions.KINDS))
-        found = [one for one in ended if self._must_ask(one)]  # all of them, for their warnings
+        ended = (
+            record
+            for record in records
+            if record.completed and (record.kind == "child" or record.name in decisions.KINDS)
+        )
+        # Check every record instead of stopping at the first, because the checks also collect warnings.
+        to_ask_again = [record for record in ended if self._must_ask(record)]
         if run.status is RunStatus.COMPLETED and run.format >= SAGAS and run.parent is not None:
             # The error names the parent, which would otherwise take the child's outcome without the decision.
             parent = self._transaction.state(run.parent)
-            _check_sagas_stay_whole(parent, run, history, [record.position for record in found])
-        if found or any(_own_gates_to_copy(self._transaction, run, run.event, self._judge)):
+            _check_sagas_stay_whole(parent, run, history, [record.position for record in to_ask_again])
+        if to_ask_again or any(_own_gates_to_copy(self._transaction, run, run.event, self._judge)):
             return True
         return self._rests_on_earlier_gate(run)
 
     def _rests_on_earlier_gate(self, run: RunState) -> bool:
-        """Return whether a run that this one continues has a gate that has to be passed again."""
-        known = self._rests_on_gate_by_key
-        checked, is_found = [run.key], False
+        """Return whether an earlier run that `run` continues has a gate that must be passed again.
+
+        The answer is cached for every run on the way, so checking a whole chain of retries takes linear time.
+        """
+        answer_by_key = self._rests_on_gate_by_key
+        checked_keys, has_gate = [run.key], False
         for earlier in _continued_runs(self._transaction, run):
-            is_found = bool(_gates_to_pass_again(self._transaction, earlier, self._judge) or known.get(earlier.key))
-            if is_found or earlier.key in known:
+            has_gate = bool(
+                _gates_to_pass_again(self._transaction, earlier, self._judge) or answer_by_key.get(earlier.key)
+            )
+            if has_gate or earlier.key in answer_by_key:
                 break
-            checked.append(earlier.key)
-        known.update(dict.fromkeys(checked, is_found))
-        return is_found
+            checked_keys.append(earlier.key)
+        answer_by_key.update(dict.fromkeys(checked_keys, has_gate))
+        return has_gate
 
     def warn(self, key: int) -> None:
-        """Log to a run what cannot be requested again."""
+        """Log to the new run `key` which decisions it depends on although they cannot be requested again."""
         for text in list(self._warnings)[:_MOST_WARNINGS]:
             self._transaction.log(LogRow(key, self._transaction.now, "warning", text, 1))
 
     def _records_of(self, run: RunState, history: History) -> list[Recorded]:
-        """Return a run's requests and child runs, and note the decisions of its earlier chapters."""
+        """Return the records of a run's requests and child runs, and prefetch those child runs.
+
+        Also add a warning if earlier chapters have decisions, because those are never requested again.
+        """
         transaction = self._transaction
-        if past := [one for one in _of_past_chapters(transaction, run) if _was_passed(one) or one.status == "answered"]:
-            last = max(past, key=lambda one: one.opened_at)
-            what = f"the {last.kind} {last.prompt[:80]!r} (request {last.id})"
+        if past := [
+            request
+            for request in _of_past_chapters(transaction, run)
+            if _was_passed(request) or request.status == "answered"
+        ]:
+            last = max(past, key=lambda request: request.opened_at)
+            description = f"the {last.kind} {last.prompt[:80]!r} (request {last.id})"
             more = f" and {len(past) - 1} before it" if len(past) > 1 else ""
-            self._warnings[f"this run rests on {what}{more}: earlier chapters do not ask again"] = None
+            self._warnings[f"this run rests on {description}{more}: earlier chapters do not ask again"] = None
         records = _requests_and_children(history)
-        ids = ((_child_id(one),) for one in records if one.kind == "child")
+        ids = ((_child_id(record),) for record in records if record.kind == "child")
         _prefetch(transaction, list(map(run_of_row, transaction.prefetch("load_run_by_id", ids))))
         return records
 
-    def _must_ask(self, one: Recorded) -> bool:
-        if one.kind == "request":
-            return not _is_inherited(self._transaction, one, self._judge)
-        run_id = _child_id(one)
-        if one.completed is None:
+    def _must_ask(self, record: Recorded) -> bool:
+        """Return whether the new run must not inherit the outcome of a request or child run.
+
+        That is always so for a child run without an outcome.
+
+        Raises:
+            InvalidTransitionError: the child run had a decision, and was deleted.
+        """
+        if record.kind == "request":
+            return not _is_inherited(self._transaction, record, self._judge)
+        run_id = _child_id(record)
+        if record.completed is None:
             if (newest := last_successor(self._transaction.find, run_id)) is not None:
-                self.has_decisions(newest)  # for the warnings: it may get more decisions before the code reaches it
+                # This call only collects warnings. The child may get more decisions before the new run reaches it.
+                self.has_decisions(newest)
             return True
         if (child := self._transaction.find(run_id)) is not None:
             return not _was_stopped(child) and self.has_decisions(child)
         if self._transaction.rows("decision_of_deleted_run", run_id):
             advice = f"this child run cannot ask for its approval again; fork from an earlier step ({_prices.FORK})"
             raise InvalidTransitionError(run_id, "fork", "deleted", advice)
-        if run_id:  # otherwise a person gave the result
-            self._warnings[f"child run {one.name} was deleted, so no approval in it is requested again"] = None
+        if run_id:  # without an id, a person has supplied the result
+            self._warnings[f"child run {record.name} was deleted, so no approval in it is requested again"] = None
         return False
 
 
 def _requests_and_children(history: History) -> list[Recorded]:
-    """Return them without the requests of rollbacks, whose answers authorize no work."""
+    """Return the records of requests and child runs, except those in rollbacks, whose answers authorize no work."""
     blocks = history.saga_blocks()
     records = (*history.recorded.values(), *history.reusable)
-    found = (record for record in records if record.kind in ("request", "child"))
-    return [record for record in found if not is_in_rollback(record.position, blocks)]
+    candidates = (record for record in records if record.kind in ("request", "child"))
+    return [record for record in candidates if not is_in_rollback(record.position, blocks)]
 
 
 def _check_sagas_stay_whole(copied: RunState, run: RunState, history: History, dropped: Collection[str]) -> None:
-    """Reject a copy that would ask again before the end of a rollback, or after an undo of a completed saga.
+    """Reject a new run that would ask again before the end of a rollback, or in a saga after one of its undos.
 
-    The former would reuse undone work. In the latter, a rejection would undo work that the source keeps.
+    In the first case, the new run would reuse work that was undone. In the second, a rejection would roll the saga
+    back, and undo work that the source keeps.
+
+    Args:
+        copied: the run that is forked or retried, which the error names.
+        run: the run that has the sagas: `copied` or one of its children.
+        history: the history of `run`.
+        dropped: the positions of the decisions that would be requested again.
     """
     blocks = history.saga_blocks()
     if not (blocks and dropped):
         return
-    leaving = {*dropped, *behind(history.recorded, dropped)}
+    set_aside = {*dropped, *behind(history.recorded, dropped)}
     reopened = {block_of(position, blocks) for position in dropped}
     for position, record in history.recorded.items():
         block = block_of(position, blocks)
-        loses_rollback = record.last.type == saga_records.ROLLED_BACK and position in leaving
-        keeps_undo = record.last.type == saga_records.UNDO_REGISTERED and position not in leaving
+        loses_rollback = record.last.type == saga_records.ROLLED_BACK and position in set_aside
+        keeps_undo = record.last.type == saga_records.UNDO_REGISTERED and position not in set_aside
         if loses_rollback or (keeps_undo and block in reopened):
             advice = (
                 f"a saga of run {run.id} has ended, and rests on a decision that would have to "
@@ -194,7 +256,11 @@ def _check_sagas_stay_whole(copied: RunState, run: RunState, history: History, d
 
 
 def decided_children(transaction: Transaction, deleted: set[int]) -> list[str]:
-    """Return the child runs, among those being deleted, whose decisions a fork of another run would ask for again."""
+    """Return the ids of the child runs being deleted whose decisions a fork of another run would request again.
+
+    `deleted` has the keys of all runs that are being deleted. The caller writes an audit record for each id, from which
+    `Review._must_ask` later knows to reject such a fork.
+    """
     rests_on_gate_by_key: dict[int, bool] = {}
 
     def is_decided(transaction: Transaction, run: RunState) -> bool:
@@ -214,6 +280,10 @@ def decided_children(transaction: Transaction, deleted: set[int]) -> list[str]:
 
 
 def _result_remains(transaction: Transaction, run: RunState, deleted: set[int]) -> bool:
+    """Return whether a fork could still inherit the result of a child run after the `deleted` runs are gone.
+
+    It could from a retry or fork of the parent, or from the current chapter of a parent that remains.
+    """
     if run.parent is None:
         return False
     if transaction.state(run.parent).successor:
@@ -222,79 +292,100 @@ def _result_remains(transaction: Transaction, run: RunState, deleted: set[int]) 
 
 
 def _may_have_decisions(transaction: Transaction, run: RunState, rests_on_gate_by_key: dict[int, bool]) -> bool:
+    """Return whether a run depends on any decision; also True if that cannot be determined."""
     try:
         return Review(transaction, deny_all, rests_on_gate_by_key).has_decisions(run)
     except Exception as error:
         if transaction.fails_whole_batch(error):
             raise
-        return True  # it is damaged, or its own child with a decision was deleted before
+        return True  # The run is damaged, or a child of it that had a decision was deleted earlier.
 
 
 def _was_stopped(run: RunState) -> bool:
+    """Return whether somebody cancelled a run, as opposed to a rejection that its code did not catch."""
     return run.status is RunStatus.CANCELLED and run.cancel_by is not None
 
 
 def _prefetch(transaction: Transaction, runs: list[RunState]) -> None:
-    transaction.preload(one.key for one in runs)
-    transaction.prefetch("requests_of_run", ((one.key,) for one in runs))
-    transaction.prefetch("events_of_run", ((one.key, one.chapter - 1, ALL_ROWS) for one in runs))
+    """Prefetch the states, requests and journals of runs that are about to be reviewed."""
+    transaction.preload(run.key for run in runs)
+    transaction.prefetch("requests_of_run", ((run.key,) for run in runs))
+    transaction.prefetch("events_of_run", ((run.key, run.chapter - 1, ALL_ROWS) for run in runs))
 
 
-def _child_id(one: Recorded) -> str:
-    return str(decode(one.last.value)["runId"])
+def _child_id(record: Recorded) -> str:
+    return str(decode(record.last.value)["runId"])
 
 
 def _source_of(transaction: Transaction, run: RunState) -> RunState | None:
+    """Return the run of which `run` is a retry or fork; None if it is neither, or that run is deleted."""
     return None if run.origin is None else transaction.find(decode(run.origin)["runId"])
 
 
 def _of_past_chapters(transaction: Transaction, run: RunState | None) -> Iterator[RequestState]:
-    """Yield the approvals and inputs of the chapters that led to a run's current one, and of their child runs."""
+    """Yield the approvals and inputs of the chapters before a run's current chapter, and of their child runs.
+
+    The earlier chapters of a retry or fork may belong to its source, so the sources are searched too.
+    """
     while run is not None and run.chapter > 1:
-        current = decisions.requests_in(transaction.journal(run.key))
-        own = (one for one in transaction.requests(run.key) if one.position is not None and one.id not in current)
-        yield from (one for one in own if one.kind in decisions.KINDS)
+        current_ids = decisions.requests_in(transaction.journal(run.key))
+        earlier_requests = (
+            request
+            for request in transaction.requests(run.key)
+            if request.position is not None and request.id not in current_ids
+        )
+        yield from (request for request in earlier_requests if request.kind in decisions.KINDS)
         yield from map(RequestState._make, transaction.rows("requests_below_past_chapters", run.key))
         run = _source_of(transaction, run)
 
 
-def _is_inherited(transaction: Transaction, one: Recorded, judge: Judge) -> bool:
-    """Return whether a decision is inherited: one vote was enough for it, and this person could have cast it."""
-    request_id = "" if one.begun is None else decode(one.begun.value)["requestId"]
-    found = transaction.rows("request_by_id", request_id)
-    if not found:
-        return False  # its run was deleted, and with it the rules for who decides
-    request = RequestState._make(found[0])
+def _is_inherited(transaction: Transaction, record: Recorded, could_decide: Judge) -> bool:
+    """Return whether the new run may keep the answer to a recorded request.
+
+    It may if the request is an input that anybody may answer, or if the run's creator could have decided the request
+    alone.
+    """
+    request_id = "" if record.begun is None else decode(record.begun.value)["requestId"]
+    rows = transaction.rows("request_by_id", request_id)
+    if not rows:
+        return False  # The request's run was deleted, and with it the rules for who may decide.
+    request = RequestState._make(rows[0])
     is_for_anybody = request.approvers == "[]" and not parse_rules(request.rules).excluded
-    return (request.kind == "input" and is_for_anybody) or judge(request)
+    return (request.kind == "input" and is_for_anybody) or could_decide(request)
 
 
 def _was_passed(request: RequestState) -> bool:
+    """Return whether an approval let its run continue: it was approved, also by expiring, or rejected harmlessly."""
     is_approved = request.status == "approved" or (request.status == "expired" and bool(request.auto_approve))
     return is_approved or (request.status == "rejected" and request.on_reject == "continue")
 
 
 def _gates_to_copy(
-    transaction: Transaction, source: RunState, last: int, judge: Judge | None
+    transaction: Transaction, source: RunState, last_event: int, could_decide: Judge | None
 ) -> Iterator[RequestState]:
-    yield from _own_gates_to_copy(transaction, source, last, judge)
-    if judge and last:
+    """Yield the gates that a new run must open again. The arguments are those of `copy_gates`."""
+    yield from _own_gates_to_copy(transaction, source, last_event, could_decide)
+    # A fork from the beginning keeps no work, so the passed gates of earlier runs do not concern it.
+    if could_decide and last_event:
         for earlier in _continued_runs(transaction, source):
-            yield from _gates_to_pass_again(transaction, earlier, judge)
+            yield from _gates_to_pass_again(transaction, earlier, could_decide)
 
 
 def _own_gates_to_copy(
-    transaction: Transaction, source: RunState, last: int, judge: Judge | None
+    transaction: Transaction, source: RunState, last_event: int, could_decide: Judge | None
 ) -> Iterator[RequestState]:
+    """Yield the gates of `source` itself that a new run must open again. See `copy_gates`."""
     for gate in _gates_of(transaction, source):
         if not _was_passed(gate):
-            yield gate  # an open gate holds copies too
-        elif judge and int(gate.id.rpartition("-")[2]) <= last and not judge(gate):
+            yield gate  # a gate that was not passed holds every retry and fork too
+        # A request's id ends in the number of the event that opened it.
+        elif could_decide and int(gate.id.rpartition("-")[2]) <= last_event and not could_decide(gate):
             yield gate
 
 
-def _gates_to_pass_again(transaction: Transaction, earlier: RunState, judge: Judge) -> list[RequestState]:
-    return [gate for gate in _gates_of(transaction, earlier) if _was_passed(gate) and not judge(gate)]
+def _gates_to_pass_again(transaction: Transaction, earlier: RunState, could_decide: Judge) -> list[RequestState]:
+    """Return the passed gates of a run that the creator of the new run could not have passed alone."""
+    return [gate for gate in _gates_of(transaction, earlier) if _was_passed(gate) and not could_decide(gate)]
 
 
 def _gates_of(transaction: Transaction, run: RunState) -> list[RequestState]:
@@ -302,19 +393,33 @@ def _gates_of(transaction: Transaction, run: RunState) -> list[RequestState]:
 
 
 def _continued_runs(transaction: Transaction, run: RunState) -> Iterator[RunState]:
-    """Yield the runs that a chain of first retries continues, newest first. These have no copies of passed gates."""
+    """Yield the earlier runs that a run continues through a chain of first retries, newest first.
+
+    A first retry gets no copies of passed gates, so those have to be looked up in these runs.
+    """
     while run.root_of_keys != run.id and (source := _source_of(transaction, run)) is not None:
         yield source
         run = source
 
 
-def copy_gates(transaction: Transaction, source: RunState, key: int, last: int, judge: Judge | None) -> None:
-    """Copy to the new run the approval gates that the source had by event `last`.
+def copy_gates(
+    transaction: Transaction, source: RunState, key: int, last_event: int, could_decide: Judge | None
+) -> None:
+    """Open a copy of each gate of `source` that the new run has to pass.
 
-    A gate that was passed stays passed, unless `judge` says that this person could not have passed it.
+    A gate that was not passed is always copied. A passed gate is copied only if it was opened within the copied events,
+    and the creator of the new run could not have passed it alone.
+
+    Args:
+        transaction: the commit that creates the new run.
+        source: the run that is retried or forked.
+        key: the key of the new run.
+        last_event: the number of the source's last event that counts for the new run; 0 for a fork from the beginning.
+        could_decide: the rule for passed gates. With None, as for a first retry, they all stay passed.
     """
-    for gate in _gates_to_copy(transaction, source, last, judge):
+    for gate in _gates_to_copy(transaction, source, last_event, could_decide):
         rules, approvers = parse_rules(gate.rules), decode(gate.approvers)
+        # An escalation has appended its people to the approvers. The copy begins without them.
         if rules.escalated:
             approvers = approvers[: -len(rules.escalate_to)]
         decisions.open_approval(
@@ -345,5 +450,5 @@ def copy_gates(transaction: Transaction, source: RunState, key: int, last: int, 
 
 
 def _after_ms(gate: RequestState, at: int | None) -> int | None:
-    """Return the milliseconds from the opening of a gate to an instant."""
+    """Return the milliseconds from the opening of a gate to the instant `at`, at least 1; None if `at` is None."""
     return None if at is None else max(1, (at - gate.opened_at) // 1_000)

@@ -1,4 +1,8 @@
-"""The files of requests. Their contents are large values, kept for as long as the run has the request."""
+"""Reads and copies the files that are attached to the payloads of requests.
+
+A payload only describes its files. Their contents are stored as large values under their SHA-256 digests, for as long
+as a run has a request that uses them.
+"""
 
 from __future__ import annotations
 
@@ -12,15 +16,15 @@ from osprotocol.protocol.request import Request
 
 
 def writes_files(command: c.Command) -> bool:
-    """Return whether the commit of a command writes files."""
+    """Return whether a command opens a request with attached files, and so makes a large commit."""
     return isinstance(command, c.OpenRequest) and isinstance(command.payload, WithFiles)
 
 
 async def read_file(engine: Engine, request: Request, digest: str) -> bytes:
-    """Return the content of a file, checked against its digest.
+    """Return the content of the file of a request that has this SHA-256 digest.
 
     Raises:
-        AttachmentNotFoundError: the payload has no such file, or only its description.
+        AttachmentNotFoundError: the payload has no such file, or only the file's description is stored.
     """
     missing = AttachmentNotFoundError(request.run_id, request.id, digest[:80])
     if all(file.sha256 != digest for file in attachments_in([request.payload, request.original])):
@@ -32,6 +36,9 @@ async def read_file(engine: Engine, request: Request, digest: str) -> bytes:
 
 
 def payload_to_copy(transaction: Transaction, request: RequestState) -> str | None:
-    """Return a request's payload for a request of another run, which then keeps its files too."""
+    """Return a request's payload for use in a request of another run, which then also keeps the files stored.
+
+    Only the files that the request's own run has stored are passed on.
+    """
     stored = [digest for digest in digests_in(request.payload) if transaction.rows("find_use", request.run, digest)]
     return request.payload and with_files(request.payload, dict.fromkeys(stored))

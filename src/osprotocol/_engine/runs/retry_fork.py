@@ -1,4 +1,12 @@
-"""Retry and fork: creates a new run from the journal of another."""
+"""Creates a retry or a fork: a new run that begins with part of the journal of another run, its *source*.
+
+A *retry* continues a failed or cancelled run, and a *fork* keeps a run's work up to a chosen step. The new run becomes
+the source's *successor*. A first retry keeps the source's idempotency keys and approvals. A fork or a second retry
+*repeats*: it may do work again that was already done, so it gets keys of its own, and approvals may be requested again.
+
+This module puts the stages together. `kept_records.py` chooses the records, `rollbacks.py` applies the rules for sagas,
+`reapproval.py` drops approvals, and `inheritance.py` copies the rest.
+"""
 
 from __future__ import annotations
 
@@ -38,12 +46,12 @@ class NewRun(NamedTuple):
     """The parameters of a retry or fork.
 
     Attributes:
-        id: of the new run.
+        id: the id of the new run.
         kind: ``retry`` or ``fork``.
-        after_step: a fork copies the journal up to this step.
-        again: retry even if the run was retried before.
-        by: who creates it.
-        who: for whom a server acts.
+        after_step: the name or position of the last step that a fork keeps; None to keep no step.
+        again: whether to retry a run that already has a successor.
+        by: the name of the person who creates the run.
+        who: the user for whom a server acts; None outside a server.
     """
 
     id: str
@@ -55,13 +63,13 @@ class NewRun(NamedTuple):
 
 
 class _Source(NamedTuple):
-    """The run that a new one continues.
+    """The run from which a retry or fork is made, and what the new run gets from it.
 
     Attributes:
-        events: of its last chapter.
-        last_event: the number of the last that counts for the new run.
+        events: the events of its current chapter.
+        last_event: the number of the last event that counts for the new run; 0 for a fork from the beginning.
         kept: the records that the new run inherits.
-        repeats: the new run may repeat work that was done, so a decision does not simply count for it.
+        repeats: whether the new run may repeat work that was done, so that approvals are not simply inherited.
     """
 
     state: RunState
@@ -72,23 +80,24 @@ class _Source(NamedTuple):
 
 
 def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> RunState:
-    """Start a new run with part of another's journal.
+    """Start a retry or fork of the run `key`, and return the state of the new run.
 
     Raises:
-        InvalidTransitionError: the state of the source run does not allow it.
-        AlreadyRetriedError: it has a successor, and `again` is not set.
-        InvalidOptionError: `after_step` is not one of its completed steps.
+        InvalidTransitionError: the state of the source does not allow it.
+        AlreadyRetriedError: the source of a retry has a successor, and `NewRun.again` is not set.
+        InvalidOptionError: `NewRun.after_step` is not one of the source's completed steps.
     """
     transaction.check_reply(new.who)  # first, so that a repeated request gets its stored reply and no error
-    successor = transaction.state(key).successor
+    # Read the earlier successor now, because the next call replaces it with the new run.
+    earlier_successor = transaction.state(key).successor
     source = _take_source(transaction, key, new)
     if source.repeats:
         rollbacks.avoid_undone_branches(transaction, source.kept, source.state)
-    if successor:
-        rollbacks.avoid_undone_branches(transaction, source.kept, last_successor(transaction.find, successor))
+    if earlier_successor:
+        rollbacks.avoid_undone_branches(transaction, source.kept, last_successor(transaction.find, earlier_successor))
 
-    judge = reapproval.judge_for(transaction, new.by, new.who) if source.repeats else None
-    review = reapproval.Review(transaction, judge or reapproval.deny_all)
+    could_decide = reapproval.judge_for(transaction, new.by, new.who) if source.repeats else None
+    review = reapproval.Review(transaction, could_decide or reapproval.deny_all)
     if source.repeats:
         review.drop_decisions(source.state, source.kept)
 
@@ -97,15 +106,15 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> RunState:
     detail = {"as": new.id, "afterStep": new.after_step}
     transaction.audit(f"run.{new.kind}", new.who, source.state.id, detail, by=new.by, created_run=new.id)
 
-    _hand_down(transaction, source, start.key, judge)
+    _hand_down(transaction, source, start.key, could_decide)
     review.warn(start.key)
     return transaction.state(start.key)
 
 
 def check(transaction: Transaction, key: int, new: NewRun) -> None:
-    """Raise what `retry_or_fork` would raise, in a transaction that keeps nothing.
+    """Raise the error that `retry_or_fork` would raise, if any. The transaction must be a preview, which is not stored.
 
-    A long journal is read only if it could hold a reason to reject. A fork from the beginning keeps nothing of it.
+    A long journal is read only if it could contain a reason to reject. A fork from the beginning needs no journal.
     """
     state = transaction.state(key)
     if new.kind == "fork":
@@ -123,21 +132,25 @@ def check(transaction: Transaction, key: int, new: NewRun) -> None:
 
 
 def _continue(transaction: Transaction, key: int, new: NewRun) -> RunState:
-    """Check that the state and the ancestors of a run allow a successor, record it, and return the run's state."""
+    """Record the new run as the successor of the run `key`, and return that run's state.
+
+    This raises if the run's state or the sagas of its ancestors allow no retry or fork. It does not read the run's own
+    journal.
+    """
     state = _set_successor(transaction, key, new)
     rollbacks.check_ancestors(transaction, state, new.kind)
     return state
 
 
 def _take_source(transaction: Transaction, key: int, new: NewRun) -> _Source:
-    """Check that a run can be continued, record its successor, and read what that keeps."""
+    """Check that a run can be retried or forked, record its successor, and return what the new run keeps."""
     was_continued = transaction.state(key).successor is not None
     state = _continue(transaction, key, new)
     if new.kind == "fork":
         events = transaction.journal(key)
-        last = last_kept(events, new.after_step)
-        kept = kept_for_fork([event for event in events if event.number <= last])
-        return _Source(state, events, last, kept, repeats=True)
+        last_event = last_kept(events, new.after_step)
+        kept = kept_for_fork([event for event in events if event.number <= last_event])
+        return _Source(state, events, last_event, kept, repeats=True)
     _check_family_has_ended(transaction, state)
     events = transaction.journal(key)
     kept = kept_for_retry(transaction, state, events)
@@ -147,6 +160,7 @@ def _take_source(transaction: Transaction, key: int, new: NewRun) -> _Source:
 
 
 def _check_family_has_ended(transaction: Transaction, state: RunState) -> None:
+    """Reject the retry of a run that has an unfinished descendant."""
     for member, run_id, ended_at in transaction.rows("family", state.key):
         if ended_at is None and member != state.key:
             advice = f"its child run {run_id} has not ended; try again when it has"
@@ -157,7 +171,8 @@ def _start_after(transaction: Transaction, source: _Source, new: NewRun, review:
     """Return the command that starts the new run, with the input and the options of its source."""
     state = source.state
     is_retry = new.kind == "retry"
-    is_early = is_retry and state.wake_at is not None and state.wake_at > transaction.now
+    # In a run that has ended, `wake_at` is the time of a delayed start that never happened. A retry keeps that time.
+    is_delayed = is_retry and state.wake_at is not None and state.wake_at > transaction.now
     policy = continued(state.policy, state.policy if is_retry else "{}")  # only a retry counts what was spent
     return c.Start(
         key=transaction.next_run_key(),
@@ -172,7 +187,7 @@ def _start_after(transaction: Transaction, source: _Source, new: NewRun, review:
         judged=bool(state.judged),
         origin=_origin(transaction, source, new),
         seed=state.seed,
-        start_at=state.wake_at if is_early else None,
+        start_at=state.wake_at if is_delayed else None,
         line=state.line and admission.main_queue(state.line),
         limit_source=state.limit_source,
         head_start=state.head_start,
@@ -190,43 +205,54 @@ def _start_after(transaction: Transaction, source: _Source, new: NewRun, review:
 def _origin(transaction: Transaction, source: _Source, new: NewRun) -> str:
     """Return the JSON that says where the new run comes from, and from what its keys and random values derive."""
     state = source.state
-    whole = source.kept if new.kind == "retry" else read_journal(source.events)
+    history = source.kept if new.kind == "retry" else read_journal(source.events)
     origin = {
         "kind": new.kind,
         "runId": state.id,
         "afterStep": new.after_step,
         "repeats": source.repeats,
         **chapters.origin_fields(state, repeats=source.repeats),
-        "countsDraws": counts_generated_values(whole, state),
+        # The stored name of the flag that generated values derive from a counter, and not from positions.
+        "countsDraws": counts_generated_values(history, state),
         **_continued_keys(transaction, source),
     }
     return encode(origin)
 
 
 def _continued_keys(transaction: Transaction, source: _Source) -> dict[str, object]:
-    """Return the fields of an origin that give the new run the keys and messages of its source, unless it repeats."""
+    """Return the origin fields that give the new run its source's idempotency keys and messages.
+
+    A run that repeats work gets no such fields.
+    """
     if source.repeats:
         return {}
     return {"keys": source.state.root_of_keys, **message_scope.origin_fields(transaction, source.state)}
 
 
-def _hand_down(transaction: Transaction, source: _Source, key: int, judge: reapproval.Judge | None) -> None:
-    """Give the new run the kept records of its source, and the gates whose decisions still count."""
+def _hand_down(transaction: Transaction, source: _Source, key: int, could_decide: reapproval.Judge | None) -> None:
+    """Give the new run `key` the kept records of its source, and open the gates that it has to pass.
+
+    A gate is an approval that was opened from outside the code. For `could_decide`, see `reapproval.copy_gates`.
+    """
     inherit(transaction, key, source.state, source.events, source.kept)
-    reapproval.copy_gates(transaction, source.state, key, source.last_event, judge)
+    reapproval.copy_gates(transaction, source.state, key, source.last_event, could_decide)
 
 
 def _format_after(transaction: Transaction, source: RunState, review: reapproval.Review) -> int:
-    """Return the format of a successor. Workers of 0.3.0 would reuse a child's approval, or override a rejection."""
-    is_new = review.repeats_children or decisions.has_veto(transaction, source.key)
-    return max(source.format, SAFE_RECOVERY) if is_new else source.format
+    """Return the journal format for a retry or fork: that of its source, or a newer one.
+
+    The newer format keeps the run from workers of 0.3.0, which would reuse a child run that has to ask again, or let a
+    timeout approve a request that was rejected before.
+    """
+    needs_newer_format = review.repeats_children or decisions.has_veto(transaction, source.key)
+    return max(source.format, SAFE_RECOVERY) if needs_newer_format else source.format
 
 
 def _set_successor(transaction: Transaction, key: int, new: NewRun) -> RunState:
     """Record the new run as the source's successor, and return the source's state.
 
     Raises:
-        AlreadyRetriedError: it already has a successor; the error names the newest one.
+        AlreadyRetriedError: the source already has a successor. The error names the newest run of that chain.
     """
     try:
         return transaction.apply(key, c.Continue(new.kind, new.id, new.again)).state
@@ -238,11 +264,14 @@ def _set_successor(transaction: Transaction, key: int, new: NewRun) -> RunState:
 
 
 def retry_child(transaction: Transaction, start: c.Start, previous: Previous) -> RunState:
-    """Start a child run that continues the one of the same call, which was unsuccessful or has to ask again.
+    """Start a child run that continues an earlier child run of the same call, and return the new child's state.
+
+    A parent's retry or fork does this if the earlier child did not succeed, or has to ask for an approval again. No
+    person creates the child, so a child that repeats work inherits no decision.
 
     Raises:
-        InvalidTransitionError: that run cannot be continued: it has not ended, was deleted, its cleanup has run, it has
-            skipped an undo, or it has completed without a decision.
+        InvalidTransitionError: the earlier child cannot be continued. It has not ended, was deleted, has run its
+            cleanup, has skipped an undo, or has completed and has no decision to ask for again.
     """
     earlier = transaction.find(previous.run_id)
     if earlier is None:
@@ -253,7 +282,9 @@ def retry_child(transaction: Transaction, start: c.Start, previous: Previous) ->
     kept = kept_for_fork(events) if is_fork else kept_for_retry(transaction, earlier, events)
     repeats = _repeats_child(transaction, start, previous, earlier)
     source = _Source(earlier, events, earlier.event, kept, repeats)
-    if not is_fork:  # as a successor, a fork would stand in for the earlier run in the retries of that run's parent
+    # A fork is not recorded as the successor, or it would stand in for the earlier child in the retries of that child's
+    # parent.
+    if not is_fork:
         transaction.apply(earlier.key, c.Continue("retry", start.id, again=True))
     if repeats:
         review.drop_decisions(earlier, kept)
@@ -267,7 +298,10 @@ def retry_child(transaction: Transaction, start: c.Start, previous: Previous) ->
 
 
 def _repeats_child(transaction: Transaction, start: c.Start, previous: Previous, earlier: RunState) -> bool:
-    """Return whether the new child run is a copy of the earlier one, or belongs to a copy of its parent."""
+    """Return whether the new child run may repeat the earlier child's work.
+
+    It may if it was marked to be repeated, if the earlier child already has a successor, or if its parent repeats work.
+    """
     parent_origin = None
     # The parent's origin does not matter if this same parent started the earlier child.
     if start.parent not in (None, earlier.parent):
@@ -277,7 +311,7 @@ def _repeats_child(transaction: Transaction, start: c.Start, previous: Previous,
 
 
 def _child_start_after(transaction: Transaction, source: _Source, start: c.Start, *, is_fork: bool) -> c.Start:
-    """Return the start of a child run with what it takes over from the earlier one."""
+    """Return a child's `start` with what it inherits from the earlier child: origin, seed, spending and timeout."""
     earlier, repeats = source.state, source.repeats
     origin = {
         "kind": "fork" if is_fork else "retry",
@@ -289,7 +323,8 @@ def _child_start_after(transaction: Transaction, source: _Source, start: c.Start
     }
     policy = continued(start.policy, "{}" if is_fork else earlier.policy)
     if start.has_declared_timeout and earlier.has_declared_timeout:
-        policy = with_timeout_of(policy, earlier.policy)  # as in any retry, its worker may only lengthen it
+        # As in any retry, the earlier timeout stays, and a worker's code may only lengthen it.
+        policy = with_timeout_of(policy, earlier.policy)
     return start._replace(
         origin=encode(origin),
         seed=earlier.seed,

@@ -1,4 +1,13 @@
-"""What the sagas of a run, of its descendants and of its ancestors mean for a retry or fork."""
+"""The rules that sagas impose on a retry or fork, including the sagas of descendants and ancestors.
+
+A *saga* is a `ctx.saga` block, whose registered *undos* run in a *rollback* if the block fails. A retry *discards* a
+rolled-back saga: it drops the saga's records and executes the whole block again. That is safe only under these rules:
+
+- Every undo has run (`obstacle_to_retry`).
+- An at-most-once step in the saga runs again only if a person confirms it (`calls_to_confirm`).
+- A child run inside an incomplete saga is not retried or forked by itself (`check_ancestors`).
+- The new saga does not get the random values of a saga that was undone (`avoid_undone_branches`).
+"""
 
 from __future__ import annotations
 
@@ -28,7 +37,11 @@ _UNDO_BY_HAND = f"check what is left of that work and undo it by hand, then star
 
 
 def obstacle_to_retry(transaction: Transaction, history: History, plan: RetryPlan) -> str | None:
-    """Return why there is no retry, and what to do, if an undo was skipped here or in a child run that would repeat."""
+    """Return why a run cannot be retried and what to do instead; None if no saga prevents the retry.
+
+    The obstacle is an undo that has not run, either in this run or in a child run that the retry would repeat, or a
+    descendant of that child.
+    """
     if (problem := _missing_undo(history)) is not None:
         return f"it {problem}; {_UNDO_BY_HAND}"
     for run in _families_of(transaction, _newest_runs(transaction, children_to_repeat(history, plan))):
@@ -40,6 +53,7 @@ def obstacle_to_retry(transaction: Transaction, history: History, plan: RetryPla
 
 
 def _missing_undo(history: History) -> str | None:
+    """Return the words for a saga whose work may not be fully undone, to follow a run's name; None if there is none."""
     for block in history.saga_blocks().values():
         if block.is_open:
             return "has ended before a saga was rolled back"
@@ -59,7 +73,10 @@ def children_to_repeat(history: History, plan: RetryPlan) -> Iterator[Recorded]:
 
 
 def _newest_runs(transaction: Transaction, records: Iterable[Recorded]) -> list[RunState]:
-    """Return the runs that these records have started, or their last successors."""
+    """Return the runs that these records have started, each replaced by its newest retry or fork if it has any.
+
+    Deleted runs are left out.
+    """
     ids = list(filter(None, (record.run_id for record in records)))
     rows = transaction.prefetch("load_run_by_id", ((run_id,) for run_id in ids))
     transaction.preload(run_of_row(row).key for row in rows)
@@ -80,7 +97,12 @@ def _families_of(transaction: Transaction, runs: list[RunState]) -> list[RunStat
 def calls_to_confirm(
     transaction: Transaction, history: History, plan: RetryPlan, *, is_automatic: bool
 ) -> list[c.Note]:
-    """Return the markers of the calls in discarded sagas that only a person may have executed again."""
+    """Return a marker for each call of a discarded saga that may be repeated only if a person confirms it.
+
+    These are the calls that may be at-most-once steps, or whose runs may have executed such a step. The saga's records
+    are dropped, so only the `UndoneCall` markers remember them. `is_automatic` is true if the retry policy starts the
+    retry, and not a person.
+    """
     blocks = history.saga_blocks()
     discarded = blocks.keys() & plan.forgotten
     if not discarded:
@@ -102,24 +124,29 @@ def calls_to_confirm(
 
 
 def _may_be_unrepeatable(call: Recorded, *, is_automatic: bool) -> bool:
-    """Return whether a call has had its effect, or may have, and its function may be `at_most_once`."""
+    """Return whether a call may have had its effect, and may be an ``at_most_once`` step.
+
+    The journal does not store that option, but such a step records its start before it executes. An inherited or reused
+    record may have lost that start, and so counts too. A wrong True only marks a call that needed no mark.
+    """
     if call.is_start:
-        return call.run_id is not None  # its task may have yet to begin
+        return call.run_id is not None  # the started run may execute such a step later
     if call.kind != "step" or call.is_tentative:
         return False
     has_failed_cleanly = call.failure is not None and not call.has_unknown_effect
     if has_failed_cleanly and not is_automatic:
-        return False  # as outside a saga, whoever retries has decided that
+        return False  # As outside a saga, the person who retries has decided to repeat the failed step.
     if call.begun is None:
-        is_copied = call.code is None or call.last.started_at is None  # without the record of its start
+        is_copied = call.code is None or call.last.started_at is None  # so its start event may be missing
         return is_copied
     return call.begun.type == "request.opened" or _is_intent(call.begun)
 
 
 def _may_have_unrepeatable_step(transaction: Transaction, run_id: str) -> bool:
+    """Return whether a run or a descendant has begun an at-most-once step; also True if the records are gone."""
     run = transaction.find(run_id)
     if run is None:
-        return True  # it was deleted
+        return True  # the run was deleted
     family = _families_of(transaction, [run])
     if any(member.chapter > 1 for member in family):
         return True  # the records of its earlier chapters may be gone
@@ -127,7 +154,10 @@ def _may_have_unrepeatable_step(transaction: Transaction, run_id: str) -> bool:
 
 
 def _is_intent(event: Event) -> bool:
-    """Return whether a record announces an at-most-once step. A `ctx.start` and a transactional step have one too."""
+    """Return whether an event is the record that an at-most-once step writes before it executes.
+
+    A `ctx.start` and a transactional step also write ``step.started``, and do not count.
+    """
     if event.type != "step.started" or (event.name or "").startswith(START_STEP):
         return False
     return RECEIPT_MARK not in decode_or(event.value, dict, {}).get(KEY, "")
@@ -137,10 +167,10 @@ def _is_intent(event: Event) -> bool:
 
 
 def check_ancestors(transaction: Transaction, state: RunState, action: str) -> None:
-    """Reject the retry or fork of a child run whose work an ancestor has undone, or still may.
+    """Reject the retry or fork of a child run whose work an ancestor has undone, or may still undo.
 
     Raises:
-        InvalidTransitionError: it belongs to a saga that has not completed.
+        InvalidTransitionError: the run or an ancestor was started in a saga that has not completed.
     """
     run = state
     while run.parent is not None:
@@ -155,6 +185,7 @@ def check_ancestors(transaction: Transaction, state: RunState, action: str) -> N
 
 
 def _may_be_undone(transaction: Transaction, child: RunState, parent: RunState) -> bool:
+    """Return whether a child run belongs to a saga of its parent that has not completed, or that was discarded."""
     if child.position is None or transaction.rows("in_past_chapter", child.key):
         return False
     history = read_journal(transaction.journal(parent.key))
@@ -165,9 +196,11 @@ def _may_be_undone(transaction: Transaction, child: RunState, parent: RunState) 
 
 
 def avoid_undone_branches(transaction: Transaction, kept: History, other: RunState | None) -> None:
-    """Give the sagas of a copy other random values than those that a run with the same seed has rolled back.
+    """Mark in `kept` the sagas that `other` has discarded or not completed, so that they get new random values.
 
-    The code may pass one as an idempotency key, and a service would then take the undone call for done.
+    `other` is a run with the same seed as the new run, such as its source. The code may pass a random value to a
+    service as an idempotency key. With the same value, the service would treat the call as done, although it was
+    undone.
     """
     if other is None or other.format < SAGAS:
         return

@@ -1,6 +1,9 @@
-"""Wakes the rollbacks that have asked a person about unfinished work, when that work may have ended unnoticed.
+"""Wakes the rollbacks that wait for unfinished work, when that work may have ended unnoticed.
 
-The end of a thread or a child run wakes its run anyway. The loss of a thread's worker leaves no event there.
+The rollback of a saga must not undo a step or child run that is still executing. If that work does not end in time, the
+rollback asks a person, and continues by itself should the work end after all. The end of a thread or a child run wakes
+the run anyway, but the loss of a thread's worker adds no event to the run. So `_engine/worker/membership.py` calls
+these functions.
 """
 
 from __future__ import annotations
@@ -16,7 +19,7 @@ from osprotocol._values.json import decode
 
 
 def wake_after_loss_of(transaction: Transaction, worker: int) -> None:
-    """Wake the rollbacks that may wait for a thread of a worker that is gone."""
+    """Wake the rollbacks that may be waiting for an abandoned thread of a worker that is gone. `worker` is its key."""
 
     def has_its_thread(transaction: Transaction, run: int) -> bool:
         threads = read_journal(transaction.journal(run)).abandoned_threads.values()
@@ -26,7 +29,10 @@ def wake_after_loss_of(transaction: Transaction, worker: int) -> None:
 
 
 def wake_after_upgrade(transaction: Transaction) -> None:
-    """Wake the rollbacks that a worker of 0.5.0 has parked. It waited for the answer, even if the work had ended."""
+    """Wake the rollbacks that a worker of 0.5.0 has parked.
+
+    That release waited for the person's answer even if the work had ended.
+    """
 
     def has_old_claim(transaction: Transaction, run: int) -> bool:
         return bool(decode(scalar(transaction.rows("last_claim", run), "{}")).get("format", 0) < FINISHED_WORK)
@@ -35,6 +41,8 @@ def wake_after_upgrade(transaction: Transaction) -> None:
 
 
 def _wake(transaction: Transaction, is_affected: Callable[[Transaction, int], bool]) -> None:
+    """Wake each run that is rolling back, has an open attention request, and for whose key `is_affected` is true."""
+
     def wake(transaction: Transaction, run: int) -> None:
         with transaction.isolated(f"cannot continue the rollback of the run in row {run}"):
             if is_affected(transaction, run):
