@@ -389,7 +389,7 @@ class EmbeddedEngine:
                 ]
                 for start in starts:
                     creations.report_start(self.writer, start)
-            store = partial(accept_many, workflow=workflow, starts=starts, who=actor)
+            store = partial(accept_many, workflow=workflow, starts=starts, actor=actor)
             ids += await self.writer.execute(store, force_sync=True, is_pure=True)
         return ids
 

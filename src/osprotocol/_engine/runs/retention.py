@@ -44,8 +44,9 @@ from osprotocol.errors import (
 from osprotocol.protocol._pruning import KeptReason
 
 _DELETION_LOCK = "outlived runs"
-"""The lock of all deletions: they write no event that would conflict."""
+"""The lock that every deletion takes. A deletion appends no event, so nothing else would make two of them conflict."""
 _TOUCHED_CHARACTERS = 32_768
+"""How much `touch` writes: about as much as a small run needs."""
 _DELETE_QUERIES = (
     "delete_run",
     "delete_journal",
@@ -60,8 +61,9 @@ _DELETE_QUERIES = (
     "delete_joined_keys",
     "delete_abandoned_deliveries",
 )
+"""The queries that delete a run's rows, each of which takes the run's key."""
 _ERASE_QUERIES = ("erase_replies", "delete_audit_texts")
-"""These take the id of a run, and `_DELETE_QUERIES` its key."""
+"""The queries that erase a run's data from stored responses and audit records, each of which takes the run's id."""
 
 _log = logging.getLogger("osprotocol")
 
@@ -122,7 +124,7 @@ def _members_or_error(
 
 
 def _error_for(obstacle: Obstacle, run_id: str) -> OSProtocolError:
-    """Return the error that tells a person why a run cannot be deleted. No webhook holds up such a deletion."""
+    """Return the error that explains why a person cannot delete a run. Webhooks never block such a deletion."""
     if obstacle.kind == "missing":  # another caller has deleted it meanwhile
         return RunNotFoundError(run_id)
     if obstacle.kind == "unfinished":
@@ -131,18 +133,21 @@ def _error_for(obstacle: Obstacle, run_id: str) -> OSProtocolError:
 
 
 def prune(
-    transaction: Transaction, keys: Sequence[int], before: int, who: Acting | None
+    transaction: Transaction, keys: Sequence[int], before: int, actor: Acting | None
 ) -> tuple[int, dict[int, KeptReason]]:
-    """Delete some runs with their children. Return how many runs that were, and why each of the other `keys` stays.
+    """Delete the runs with these `keys`, together with their children.
 
-    The caller has chosen runs that ended before the instant `before`. A run stays if another run needs it, or a webhook
-    has yet to read its events.
+    The caller has chosen runs that ended before the instant `before`. A run stays if another run needs it, or if a
+    webhook has yet to read its events.
+
+    Returns:
+        How many runs were deleted, including children, and the reason for each of the `keys` that stays.
     """
     transaction.lock(_DELETION_LOCK)
     plan = plan_deletion(read_families_to_prune(transaction, keys, cutoff=before), cutoff=before)
-    _apply_prune(transaction, plan, who)
+    _apply_prune(transaction, plan, actor)
     if plan.deleted:
-        transaction.audit("runs.prune", who, None, {"runs": len(plan.deleted)}, by=operating_system_user())
+        transaction.audit("runs.prune", actor, None, {"runs": len(plan.deleted)}, by=operating_system_user())
     reason_by_key: dict[int, KeptReason] = {
         key: "webhook" if obstacle.kind == "webhook" else "needed" for key, obstacle in plan.obstacle_by_root.items()
     }
@@ -221,9 +226,9 @@ def forget_expired(transaction: Transaction) -> None:
 
 
 async def reclaim_space(store: Store, thread: DatabaseThread) -> None:
-    """Shrink the store in steps, so that others can commit between them. A `StoreError` is only logged.
+    """Shrink the store in steps, so that others can commit between them, and close `thread` afterwards.
 
-    The runs are already deleted by then.
+    A `StoreError` is only logged, because the runs are already deleted, and new runs will reuse their space.
     """
     outcomes: asyncio.Queue[bool | Exception] = asyncio.Queue()
 
@@ -247,6 +252,6 @@ async def reclaim_space(store: Store, thread: DatabaseThread) -> None:
 
 
 def touch(transaction: Transaction) -> None:
-    """Probe whether the store is writable: write as much as a small run takes, then free most of it."""
+    """Check that the store is writable: write as much as a small run needs, and then free most of that space."""
     for value in ("." * _TOUCHED_CHARACTERS, str(transaction.now)):
         transaction.execute("put_setting", "touched", value)

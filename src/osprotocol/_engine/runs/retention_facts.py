@@ -1,4 +1,7 @@
-"""Reads the facts from which `retention_plan` decides what may be deleted. That module defines the terms.
+"""Reads the facts from which `retention_plan` decides which runs may be deleted.
+
+That module defines the terms. In short, a *family* is a run with all its descendants, a *reference* is a link from a
+run that may read a family's records, and a *dependent* is a run that still needs them.
 
 Nothing here writes. So a store may repeat any of these reads in a dry run, to fetch the rows of many families in one
 round trip. Facts that cannot change the plan are not read.
@@ -38,7 +41,7 @@ def read_family_to_delete(transaction: Transaction, root: int, references: Refer
 
 
 def read_families_to_prune(transaction: Transaction, roots: Sequence[int], cutoff: int) -> list[Family]:
-    """Return the facts about each of some runs. For `cutoff`, see `is_dependent`."""
+    """Return the facts about the family of each run in `roots`. For `cutoff`, see `is_dependent`."""
     transaction.prefetch("family", ((root,) for root in roots))
     families = [_read_members(transaction, root) for root in roots]
 
@@ -70,7 +73,10 @@ def read_remaining_relatives(transaction: Transaction, deleted: Sequence[RunStat
 
 
 def read_predecessor(transaction: Transaction, run: RunState) -> RunState | None:
-    """Return the run from which a run was retried or forked; None if that is deleted, or has another successor."""
+    """Return the run from which `run` was retried or forked.
+
+    Returns None if there is no such run, if it is deleted, or if its successor is another run by now.
+    """
     source = None if run.origin is None else transaction.find(decode(run.origin)["runId"])
     return source if source is not None and source.successor == run.id else None
 
@@ -168,6 +174,7 @@ class ReferenceReader:
 
 
 def _read_members(transaction: Transaction, root: int) -> Family:
+    """Return a family with only its members and its unfinished member filled in."""
     rows = transaction.rows("family", root)
     unfinished = (run_id for _, run_id, ended_at in rows if ended_at is None)
     return Family(root, members={key for key, _, _ in rows}, unfinished_member=next(unfinished, None))

@@ -109,9 +109,11 @@ def plan_deletion(families: Sequence[Family], cutoff: int | None) -> DeletionPla
         families: may overlap. A root that has an obstacle is still deleted as a member of a family that has none.
         cutoff: see `is_dependent`.
     """
-    obstacles = {family.root: why for family in families if (why := find_obstacle(family, cutoff)) is not None}
+    obstacles = {
+        family.root: obstacle for family in families if (obstacle := find_obstacle(family, cutoff)) is not None
+    }
     deleted = {key for family in families if family.root not in obstacles for key in family.members}
-    return DeletionPlan(deleted, {root: why for root, why in obstacles.items() if root not in deleted})
+    return DeletionPlan(deleted, {root: obstacle for root, obstacle in obstacles.items() if root not in deleted})
 
 
 def find_obstacle(family: Family, cutoff: int | None) -> Obstacle | None:

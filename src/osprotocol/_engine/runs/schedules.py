@@ -1,4 +1,14 @@
-"""Starts the runs of schedules, and changes schedules. The first worker commits a tick together with its run."""
+"""Starts the runs of due schedules, and creates, changes, backfills and triggers schedules.
+
+A *tick* is an instant at which a schedule is due. Any worker that has the workflow may start it. Each tick gets at most
+one run, because the run's id derives from the tick, and is committed together with the schedule's new row under the
+schedule's lock. The *overlap* rule (``skip``, ``cancel`` or ``allow``) says what happens if an earlier run has not
+ended. The pure rules are in `_lifecycle/schedules.py`, which this file imports as `schedules`.
+
+In the functions for a person's actions, `by` is the person's name, and `who` is the user for whom a server acts, which
+takes precedence. A `period` describes the last restore from a backup. A tick that was due before the restore may
+already have run, so its run is held for a person's decision.
+"""
 
 from __future__ import annotations
 
@@ -35,26 +45,32 @@ _log = logging.getLogger("osprotocol")
 
 
 def start_due(
-    transaction: Transaction, starts: StartCommands, errors: ErrorLog, take: Callable[[str], bool]
+    transaction: Transaction, starts: StartCommands, errors: ErrorLog, should_handle: Callable[[str], bool]
 ) -> int | None:
-    """Start the due runs of schedules whose workflows this process knows. Return when the next one is due.
+    """Start the runs of the due schedules whose workflows this process knows.
 
-    A due schedule is skipped, and stays due, if `take` returns False for its name.
+    Returns the next future instant at which such a schedule is due; None if there is none. If `should_handle` returns
+    False for a schedule's name, that schedule is skipped and stays due.
     """
-    due, later = _due_and_next(rows_in(transaction), transaction.now)
-    names = [name for _, name in due if take(name)]
+    due, next_at = _due_and_next(rows_in(transaction), transaction.now)
+    names = [name for _, name in due if should_handle(name)]
     if not names:
-        return later
+        return next_at
     transaction.lock(*(f"schedule {name}" for name in sorted(names)))
     transaction.prefetch("find_schedule", ((name,) for name in names))
     # A schedule that was deleted meanwhile is not found.
     stored = [Schedule._make(row) for name in names for row in transaction.rows("find_schedule", name)]
-    _prefetch(transaction, [Tick(one.name, one.next_at) for one in stored if one.next_at is not None])
-    staged = _staged(transaction)
+    _prefetch(
+        transaction, [Tick(schedule.name, schedule.next_at) for schedule in stored if schedule.next_at is not None]
+    )
+    staged_by_schedule = _staged(transaction)
     period = restored_period(transaction)
-    advanced = [_advance(transaction, starts, errors, one, staged.get(one.name, []), period) for one in stored]
+    advanced = [
+        _advance(transaction, starts, errors, schedule, staged_by_schedule.get(schedule.name, []), period)
+        for schedule in stored
+    ]
     transaction.change_many("put_schedule", (new.row for old, new in zip(stored, advanced, strict=True) if new != old))
-    due_times = (later, *(one.next_at for one in advanced))
+    due_times = (next_at, *(schedule.next_at for schedule in advanced))
     return min((at for at in due_times if at is not None and at > transaction.now), default=None)
 
 
@@ -65,14 +81,23 @@ def next_due(rows: Rows, now: int) -> int | None:
 
 
 def _due_and_next(rows: Rows, now: int) -> tuple[list[tuple[int, str]], int | None]:
-    """Return the due schedules with their times, and the next due time, for the workflows that this process knows."""
-    found = rows("coming_schedules", (_stored_names.get(), now))
-    return sorted((at, name) for at, name in found if name is not None), next(at for at, name in found if name is None)
+    """Return the due schedules as sorted pairs of time and name, and the earliest future due time or None.
+
+    Only the schedules of the workflows that this process knows count.
+    """
+    coming = rows("coming_schedules", (_stored_names.get(), now))
+    # The query returns the future due time in an extra row without a name.
+    return sorted((at, name) for at, name in coming if name is not None), next(
+        at for at, name in coming if name is None
+    )
 
 
 @WorkflowCache
 def _stored_names(workflows: Workflows) -> str:
-    """Return, as JSON, every spelling that these workflows can have in a schedule."""
+    """Return a JSON list of every name under which a schedule may store one of these workflows.
+
+    A stored name has one `NEWER` suffix for each format after the first, which hides the schedule from older workers.
+    """
     return encode([name + NEWER * count for name in workflows for count in range(NEWEST_FORMAT)])
 
 
@@ -84,12 +109,15 @@ def _prefetch(transaction: Transaction, ticks: list[Tick]) -> None:
 
 
 def _staged(transaction: Transaction) -> dict[str, list[RunState]]:
-    """Return the runs that the transaction has changed so far, by schedule."""
-    found: dict[str, list[RunState]] = {}
+    """Return the scheduled runs that the transaction has changed so far, by the name of their schedule.
+
+    Queries do not show these changes yet. The other functions get one schedule's list as `staged`.
+    """
+    runs_by_schedule: dict[str, list[RunState]] = {}
     for state in transaction.states():
         if (tick := tick_of(state.seed, state.labels)) is not None:
-            found.setdefault(tick.schedule, []).append(state)
-    return found
+            runs_by_schedule.setdefault(tick.schedule, []).append(state)
+    return runs_by_schedule
 
 
 def _advance(
@@ -100,19 +128,24 @@ def _advance(
     staged: list[RunState],
     period: Period | None,
 ) -> Schedule:
-    """Return the schedule after its due tick. An error is logged and stored with it, and affects no other schedule."""
+    """Start the run of a schedule's due tick, and return the schedule as it must be stored afterwards.
+
+    An error is logged and stored in the schedule, and affects no other schedule.
+    """
     try:
         schedule, tick = schedules.settle(schedule, transaction.now)
-    except Exception as error:  # noqa: BLE001 - it stays due, for a worker that has its time zone
+    # The schedule stays due, because another worker may know its time zone.
+    except Exception as error:  # noqa: BLE001
         errors.report(f"cannot compute the times of schedule {schedule.name}", error)
-        return schedule._replace(error=schedule.error or describe(error))  # keep the first, or workers overwrite it
+        # Keep the first error, or the workers would keep overwriting each other's.
+        return schedule._replace(error=schedule.error or describe(error))
     if tick is None:
         return schedule
     try:
         schedule = _start(transaction, starts, schedule._replace(error=None), tick, staged, period)
     except transaction.failures:
         raise
-    except Exception as error:  # noqa: BLE001 - the key of a limit is computed by the user's code
+    except Exception as error:  # noqa: BLE001 - the user's code computes the key of a limit
         transaction.drop()
         errors.report(f"schedule {schedule.name} cannot start its run", error)
         return schedule._replace(missed=schedule.missed + 1, error=describe(error))
@@ -127,7 +160,8 @@ def _command(starts: StartCommands, schedule: Schedule, tick: int) -> c.Start:
     # A declared schedule passes no arguments, so each run gets the defaults that the code has now.
     data = workflow.parameters.dump((), {}) if schedule.set_by == DECLARED else schedule.input.encode()
     start = starts.build(workflow, data, options, schedule.set_by)
-    if schedule.has_own_cleanup_timeout and options.cancel is not None:  # an older release may have replaced them
+    # An older release may have replaced the options without clearing this column.
+    if schedule.has_own_cleanup_timeout and options.cancel is not None:
         start = start._replace(has_own_cleanup_timeout=True)
     if isinstance(expires := options.expires or workflow.options.expires, timedelta):
         start = start._replace(expires_at=tick + to_ms(expires) * US_PER_MS)
@@ -143,13 +177,17 @@ def _start(
     staged: list[RunState],
     period: Period | None,
 ) -> Schedule:
-    """Start the run of a tick, unless it already had one or the overlap policy skips it."""
+    """Start the run of a tick, and return the updated schedule.
+
+    No run starts if the tick has already had one, or if the overlap rule skips the tick.
+    """
     start = _command(starts, schedule, tick)
     if not _had_run(transaction, Tick(schedule.name, tick), staged):
         overlapped = _overlapped(transaction, schedule, staged)
         if overlapped and schedule.overlap == "skip":
             run_id, in_a_row = overlapped[0].id, schedule.skipped_in_a_row + 1
             return schedule._replace(skipped=schedule.skipped + 1, skipped_for=run_id, skipped_in_a_row=in_a_row)
+        # A run that has already expired will never begin, so it must not cancel the previous run.
         if not start.is_expired(transaction.now):
             _cancel(transaction, schedule, overlapped)
         hold_tick(transaction, transaction.apply(None, start).state.key, tick, period)
@@ -157,7 +195,7 @@ def _start(
 
 
 def _overlapped(transaction: Transaction, schedule: Schedule, staged: list[RunState]) -> list[UnfinishedRun]:
-    """Return the runs to which a schedule's overlap rule applies, including those that the transaction has changed."""
+    """Return the unfinished runs to which a schedule's overlap rule applies, including this transaction's changes."""
     keys = {state.key for state in staged}
     stored = map(UnfinishedRun._make, transaction.rows("unfinished_scheduled_runs", schedule.name))
     unfinished = [run for run in stored if run.key not in keys]
@@ -180,14 +218,16 @@ def _had_run(transaction: Transaction, tick: Tick, staged: list[RunState]) -> bo
 
 
 def _exists(transaction: Transaction, run_id: str, staged: list[RunState]) -> bool:
+    """Return whether a run with this id is stored, or was created in this transaction."""
     return transaction.find(run_id) is not None or any(state.id == run_id for state in staged)
 
 
 def new_schedule(new: NewSchedule, now: int) -> Schedule:
-    """Validate a new schedule, and return it as it is stored.
+    """Validate a new schedule, and return the row to store.
 
     Raises:
-        InvalidOptionError: the rule is invalid or never due, the zone is unknown, or an option fits only one run.
+        InvalidOptionError: the rule is invalid or never due, the zone is unknown, or an option suits only a single run.
+        LimitExceededError: the input is too large.
     """
     options = new.options
     single_run_options = (("idempotency_key", options.idempotency_key), ("start_at", options.start_at))
@@ -199,23 +239,26 @@ def new_schedule(new: NewSchedule, now: int) -> Schedule:
     if options.has_functions or (options.limit is not None and options.limit.key_of is not None):
         raise InvalidOptionError("options", "functions are not allowed for a schedule; use @workflow(...) instead")
     if len(new.data) > limits.PAYLOAD_BYTES:
-        what = f"input of schedule {new.name!r}"
-        raise LimitExceededError(what, len(new.data), "PAYLOAD_BYTES", limits.PAYLOAD_BYTES)
+        subject = f"input of schedule {new.name!r}"
+        raise LimitExceededError(subject, len(new.data), "PAYLOAD_BYTES", limits.PAYLOAD_BYTES)
     rule, zone, since = check_rule(new.rule, new.zone, now)
-    since -= since % US_PER_MS  # labels and HTTP have milliseconds
+    since -= since % US_PER_MS  # labels and HTTP have only milliseconds
     input_json, options_json = new.data.decode(), _stored_options(options)
     schedule = Schedule(new.name, new.workflow, rule, zone, input_json, options_json, new.overlap, since, now, None)
     return schedule._replace(has_own_cleanup_timeout=options._has_own_ten_seconds or None)
 
 
 def _stored_options(options: RunOptions) -> str:
-    """Return the JSON of a schedule's options, without what has a column of its own."""
+    """Return the JSON of a schedule's options, without the flag that `Schedule.has_own_cleanup_timeout` stores.
+
+    Releases up to 0.5.0 would reject that flag in the JSON.
+    """
     stored = options._with_default_cleanup_timeout() if options._has_own_ten_seconds else options
     return encode(stored.to_wire())
 
 
 def put(transaction: Transaction, new: Schedule, by: str, who: Acting | None) -> Schedule:
-    """Create a schedule, or replace the one of that name."""
+    """Create a schedule or replace the schedule of that name, and return it as it is stored."""
     transaction.check_reply(who)
     transaction.lock(f"schedule {new.name}")
     rows = transaction.rows("find_schedule", new.name)
@@ -229,10 +272,10 @@ def put(transaction: Transaction, new: Schedule, by: str, who: Acting | None) ->
 
 
 def change(transaction: Transaction, name: str, action: str, by: str, who: Acting | None) -> Schedule:
-    """Pause, resume or delete a schedule.
+    """Apply the `action` ``pause``, ``resume`` or ``delete`` to a schedule, and return the schedule.
 
     Raises:
-        ScheduleNotFoundError: there is none of that name.
+        ScheduleNotFoundError: there is no schedule of that name.
     """
     transaction.check_reply(who)
     transaction.lock(f"schedule {name}")
@@ -259,13 +302,13 @@ def backfill(
     by: str,
     who: Acting | None,
 ) -> list[str]:
-    """Start the runs of all past ticks between two instants, both included, that never had one.
+    """Start the runs of the past ticks from `start` to `end`, both included, that have never had a run.
 
     Returns:
-        The ids of the runs of that period, including those that already existed.
+        The ids of the runs of that period, including those that already existed, but not those that were deleted.
 
     Raises:
-        ScheduleNotFoundError: there is none of that name.
+        ScheduleNotFoundError: there is no schedule of that name.
         LimitExceededError: the period has too many ticks.
     """
     transaction.check_reply(who)
@@ -273,15 +316,15 @@ def backfill(
     schedule, end = _find(transaction, name), min(end, to_datetime(transaction.now))
     ticks = list(islice(ticks_between(schedule.timing, start, end), limits.BACKFILLED_RUNS + 1)) if start <= end else []
     if len(ticks) > limits.BACKFILLED_RUNS:
-        what = f"runs of schedule {name} in this period"
-        raise LimitExceededError(what, len(ticks), "BACKFILLED_RUNS", limits.BACKFILLED_RUNS)
+        subject = f"runs of schedule {name} in this period"
+        raise LimitExceededError(subject, len(ticks), "BACKFILLED_RUNS", limits.BACKFILLED_RUNS)
     transaction.audit("schedule.backfill", who, None, {"schedule": name, "runs": len(ticks)}, by=by)
     starter = by if who is None else who.person
     deleted = deleted_ticks.find_deleted(transaction, name, ticks)
     ids, staged, period = [], _staged(transaction).get(name, []), restored_period(transaction)
     transaction.prefetch("load_run_by_id", ((Tick(name, tick).run_id,) for tick in ticks))
     if transaction.is_dry:
-        return []  # the rest calls the user's code
+        return []  # a dry run only collects reads, and the rest calls the user's code
     for tick in ticks:
         command = _command(starts, schedule, tick)
         if not _exists(transaction, command.id, staged):
@@ -289,6 +332,7 @@ def backfill(
                 continue
             command = command._replace(policy=with_starters(command.policy, (starter,)), expires_at=None)
             key = transaction.apply(None, _queued(schedule, command)).state.key
+            # Only a tick after the backup was made can have had a run that the restored database lacks.
             hold_tick(transaction, key, tick, period if period and tick > period["at"] else None)
         ids.append(command.id)
     if len(ids) < len(ticks):
@@ -297,7 +341,10 @@ def backfill(
 
 
 def _queued(schedule: Schedule, start: c.Start) -> c.Start:
-    """Put a backfilled run under ``Limit(1)`` if the schedule forbids overlap and the run has no limit of its own."""
+    """Return a backfilled start under ``Limit(1)``, so that the runs of a backfill execute one at a time.
+
+    The start is unchanged if the schedule allows overlap, or the run already has a limit.
+    """
     if schedule.overlap == "allow" or start.line is not None:
         return start
     policy = text_of(parse_policy(start.policy)._replace(runs=1))
@@ -308,7 +355,7 @@ def trigger(transaction: Transaction, starts: StartCommands, name: str, by: str,
     """Start one run as if the schedule were due now, even if it is paused, and return the run's id.
 
     Raises:
-        ScheduleNotFoundError: there is none of that name.
+        ScheduleNotFoundError: there is no schedule of that name.
         InvalidTransitionError: the overlap rule is ``skip``, and a run of the schedule has not ended.
     """
     transaction.check_reply(who)
@@ -323,8 +370,9 @@ def trigger(transaction: Transaction, starts: StartCommands, name: str, by: str,
         advice = "this run of it has not ended, and its runs may not overlap; wait for the run, or cancel it"
         raise InvalidTransitionError(run.id, f"trigger schedule {name}", run.status.value, advice)
     if transaction.is_dry:
-        return tick.run_id  # the rest calls the user's code
-    start = _command(starts, schedule, tick.at)  # before the cancel, which an error would not take back
+        return tick.run_id  # a dry run only collects reads, and the rest calls the user's code
+    # Build the start first. It can raise, and an error would not take back the cancels.
+    start = _command(starts, schedule, tick.at)
     _cancel(transaction, schedule, overlapped)
     transaction.audit("schedule.trigger", who, start.id, {"schedule": name}, by=by)
     starter = by if who is None else who.person

@@ -1,7 +1,9 @@
-"""`RunSpans`: the spans that mark the start of a run, the end of each wait, and the end of the run.
+"""Exports the OpenTelemetry spans that mark the start of a run, the end of each wait, and the end of the run.
 
-They are short, because a span cannot be continued in another process. The process that commits a change exports its
-span after the commit, so there is none for a change that was rolled back, and none twice.
+A run moves between processes, and a span cannot be continued in another process. So there is no span for a whole run. A
+short *start span* is the parent of the later spans, and its context is stored in `RunState.trace_context`. Each chapter
+has a start span of its own. The process that commits a change exports its span after the commit, so a change that was
+rolled back has no span, and none is exported twice.
 """
 
 from __future__ import annotations
@@ -24,22 +26,33 @@ if TYPE_CHECKING:
     from osprotocol._tracing.tracer import Span, Tracer
 
 _FLUSH_S = 2.0
-"""Less than `CLEANUP_S`, so that a collector that does not answer leaves time for the rest of a shutdown."""
+"""How long `RunSpans.flush` waits. It is less than `CLEANUP_S`, so that an unresponsive collector leaves time for the
+rest of a shutdown."""
 _ENDINGS = ("run.completed", "run.failed", "run.cancelled")
 
 
 class RunSpans:
-    """Follows the commits of one engine, which happen one at a time."""
+    """Turns the commits of one engine into spans.
+
+    Commits happen one at a time, so `before_commit` can leave data in the attributes for `on_commit`, which clears
+    them.
+    """
 
     def __init__(self, clock: Clock, errors: ErrorLog) -> None:
         self._clock = clock
         self._errors = errors
         self._starts: dict[str | None, Span] = {}
+        """The start spans that were begun for this commit, by their trace context."""
         self._earlier_chapters: dict[int, str | None] = {}
+        """For the key of each run that begins a new chapter, the trace context of the chapter that ends."""
         self._requests: dict[tuple[int, int], RequestState] = {}
+        """The requests whose answers reach the code in this commit, by the run's key and the event's number."""
 
     def before_commit(self, transaction: Transaction) -> None:
-        """Begin the traces of the changed runs that have none yet, and store their contexts in this transaction."""
+        """Begin the traces of the changed runs that have none yet, and store their contexts in this transaction.
+
+        Also read the requests that `on_commit` will need, because it cannot query the store.
+        """
         tracer = current_tracer()
         if tracer is None:
             return
@@ -55,6 +68,7 @@ class RunSpans:
                         self._requests[run.state.key, event.number] = RequestState._make(row)
 
     def _begin(self, tracer: Tracer, run: DirtyRun, now: int) -> None:
+        """Begin the start span of a run or of its new chapter, and put the span's context into the run's row."""
         state, verb = run.state, "start"
         attributes = attributes_of(state)
         if state.parent_id is not None:
@@ -62,6 +76,7 @@ class RunSpans:
         if state.origin is not None:
             origin = decode(state.origin)
             verb, attributes["osp.run.source_id"] = origin["kind"], origin["runId"]
+        # A retry or fork that begins in a copied chapter has `chapter` 2, which is not a continuation of its own.
         if not run.is_new and state.chapter > (1 if state.origin is None else 2):
             verb = "continue"
             self._earlier_chapters[state.key] = None if run.before is None else run.before.trace_context
@@ -87,6 +102,7 @@ class RunSpans:
         if start is not None:
             start.end(self._clock.now())
         is_new = state.event == len(events)  # the waits in a new run are copies, made by a retry or fork
+        # The events before the start of a new chapter belong to the trace of the earlier chapter.
         is_continued = not is_new and any(event.type == CONTINUED for event in events)
         parent = self._earlier_chapters.get(state.key) if is_continued else state.trace_context
         for event in events:
@@ -96,7 +112,10 @@ class RunSpans:
                 self._mark(tracer, parent, state, event)
 
     def _mark(self, tracer: Tracer, parent: str, state: RunState, event: Event) -> None:
-        """Export a span without duration, if the event ends a wait or the run."""
+        """Export a span without duration under `parent` if the event ends a wait or the run.
+
+        The time that has passed is in the attribute ``osp.elapsed_s``.
+        """
         attributes, error_type = attributes_of(state), None
         if event.type in _ENDINGS:
             name, elapsed_us = f"end {state.workflow}", event.at - state.created_at
@@ -104,6 +123,7 @@ class RunSpans:
             if event.type == "run.failed":
                 error_type = decode(state.error)["type"]
         elif event.type == "sleep.completed":
+            # The digest of a sleep is its duration in milliseconds.
             name, elapsed_us = "sleep", int(event.digest or 0) * US_PER_MS
         elif (request := self._request_ended_by(state, event)) is not None:
             name, elapsed_us = f"wait {request.kind}", (request.closed_at or event.at) - request.opened_at
@@ -115,14 +135,18 @@ class RunSpans:
             span.end(event.at, error_type=error_type)
 
     def _request_ended_by(self, state: RunState, event: Event) -> RequestState | None:
-        """Return the request whose answer reached the code. The code never sees a gate, which ends when it closes."""
+        """Return the request whose wait this event ends; None for any other event.
+
+        A wait ends when the answer reaches the code. The code never sees a gate (a request that was opened from
+        outside), so that wait ends when the gate closes.
+        """
         if event.type == "request.closed" and event.position is None:
             request_id = decode(event.value)["requestId"]
-            return next((one for one in state.requests if one.id == request_id), None)
+            return next((request for request in state.requests if request.id == request_id), None)
         return self._requests.get((state.key, event.number))
 
     async def flush(self) -> None:
-        """Export the buffered spans: the process may end without its `atexit` functions."""
+        """Export the buffered spans, because the process may end without running its `atexit` functions."""
         tracer = current_tracer()
         if tracer is not None:
             await asyncio.wait([asyncio.wrap_future(tracer.flush())], timeout=_FLUSH_S)

@@ -1,4 +1,14 @@
-"""Starts runs: builds the command, applies idempotency keys and ``when_full``, and stores the run."""
+"""Starts runs: builds the `Start` command, applies idempotency keys and ``when_full``, and stores the run.
+
+`StartCommands.build` merges the options of the start with those that the workflow declares. It may call the user's
+code, such as a limit's key function, and does not read the store. `accept` then stores the run in a commit of the
+engine, `accept_within` in the application's own transaction, and `start_child` as a child run. A start may return an
+existing run instead, if it has that run's idempotency key, or *joins* the run because its limit has
+``when_full="join"``.
+
+A run's *starters* are the people on whose behalf it runs, whom a four-eyes rule excludes from approving it. `data` is
+always the JSON of the arguments, and `Start.line` is the name of the queue in which a run waits for its limit.
+"""
 
 from __future__ import annotations
 
@@ -62,9 +72,14 @@ class StartCommands:
     ) -> c.Start:
         """Return the command that starts a run, with a new id.
 
-        Its starters are `by` and those in the options. A client passes its person as `caller`: then the run also
-        inherits the starters of the run that makes the call, and that person counts only if there is no other starter.
-        Only such a start joins the trace of the current span, and records the calling run.
+        Args:
+            workflow: the workflow to run.
+            data: the JSON of the arguments.
+            options: the options of this start, which take precedence over the workflow's.
+            by: a starter to add to those in the options.
+            caller: the client's person, if a client makes the start. Only such a start joins the trace of the current
+                span, records the run whose code makes the call, and inherits that run's starters. The person counts as
+                a starter only if there is no other.
         """
         options = options or no_options()
         declared = workflow.options
@@ -103,29 +118,34 @@ class StartCommands:
         if options.retry or options.cancel or declared.cancel:
             start = _with_functions(start, options, declared)
         cancel = options.cancel or declared.cancel
+        # The stored policy cannot show that a cleanup timeout which equals the default was set explicitly.
         if cancel is not None and cancel._has_own_ten_seconds:
             start = start._replace(has_own_cleanup_timeout=True)
         if limit := options.limit or declared.limit:
             start = _with_limit(start, workflow, data, limit, is_declared=options.limit is None)
         if expires := options.expires or declared.expires:
-            start = start._replace(expires_at=max(1, self._instant(expires)))  # 0 means "not"
+            start = start._replace(expires_at=max(1, self._instant(expires)))  # 0 would mean no expiry
         if workflow._keep_ms is not None:
             start = start._replace(keep_us=max(workflow._keep_ms * US_PER_MS, DELETE_EVERY_US))
         return start
 
     def _instant(self, moment: datetime | timedelta) -> int:
+        """Return a point in time, or a duration from now, as microseconds since 1970."""
         if isinstance(moment, timedelta):
             return self._clock.now() + moment // _US
         return real_instant(moment, self._clock)
 
 
 def _starters_of(
-    given: RunOptions, declared: RunOptions, by: str | None, caller: str | None, started_in: str | None
+    options: RunOptions, declared: RunOptions, by: str | None, caller: str | None, started_in: str | None
 ) -> tuple[str, ...]:
-    """Return the people who start a run, by the rules of `StartCommands.build`."""
+    """Return the starters of a new run, by the rules of `StartCommands.build`.
+
+    `started_in` is the id of the run whose code makes the start, if any.
+    """
     starters: tuple[str, ...] = () if by is None else (by,)
-    if given.by is not None or declared.by is not None:
-        starters += (*given.starters, *declared.starters)
+    if options.by is not None or declared.by is not None:
+        starters += (*options.starters, *declared.starters)
     if caller is None:
         return starters
     if started_in:
@@ -133,20 +153,20 @@ def _starters_of(
     return starters or (caller,)
 
 
-def _policy_of(given: RunOptions, declared: RunOptions, starters: tuple[str, ...]) -> str:
+def _policy_of(options: RunOptions, declared: RunOptions, starters: tuple[str, ...]) -> str:
     """Return the stored policy of a run. Each option of the start replaces that of the workflow."""
     policy = policy_text(
-        given.timeout or declared.timeout,
-        given.retry or declared.retry,
-        given.cancel or declared.cancel,
-        given.limit or declared.limit,
-        given.budget or declared.budget,
+        options.timeout or declared.timeout,
+        options.retry or declared.retry,
+        options.cancel or declared.cancel,
+        options.limit or declared.limit,
+        options.budget or declared.budget,
     )
     return with_starters(policy, starters) if starters else policy
 
 
 def _labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> str:
-    """Return the stored labels of a new run, including its title and queue."""
+    """Return the stored labels of a new run, which include its title and its workflow's declared queue."""
     declared = workflow.options
     queue = None if workflow.queue == DEFAULT_QUEUE else workflow.queue
     if not (options.labels or declared.labels or workflow._title or queue):
@@ -154,13 +174,14 @@ def _labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -
     title = None
     if workflow._title is not None:
         title = workflow._title.of(decode(data) if workflow._title.names else {})
-    user = {**declared.labels, **options.labels}
+    user_labels = {**declared.labels, **options.labels}
     inherited = (*declared.inherited_labels, *options.inherited_labels)
-    return RunLabels.of(user, inherited=inherited, title=title, declared_queue=queue).format()
+    return RunLabels.of(user_labels, inherited=inherited, title=title, declared_queue=queue).format()
 
 
 def _under_current_span() -> str | None:
-    """Return the trace context of a run that the caller's span causes; None outside of a span."""
+    """Return the trace context that makes a new run a child of the caller's span; None outside of a span."""
+    # There can be no span unless the application has imported OpenTelemetry, or a context was passed in.
     may_be_traced = API in sys.modules or given_context.get()
     context = caller_context() if may_be_traced else None
     return context and under(context)
@@ -169,7 +190,10 @@ def _under_current_span() -> str | None:
 def _with_limit(
     start: c.Start, workflow: Workflow[..., Any], data: bytes, limit: Limit, *, is_declared: bool
 ) -> c.Start:
-    """Add the queue in which the run waits for its limit, and where that limit comes from."""
+    """Return the start with the queue in which the run waits for its limit, and with the source of that limit.
+
+    `is_declared` is true if the limit comes from the workflow, and not from the options of the start.
+    """
     queue = admission.queue_of(workflow, data, limit)
     if is_declared:
         return start._replace(line=queue, limit_source=admission.source_of(workflow, limit))
@@ -177,17 +201,24 @@ def _with_limit(
     return start._replace(line=queue, limit_source=OWN_LIMIT, former_line=former_queue)
 
 
-def _with_functions(start: c.Start, given: RunOptions, declared: RunOptions) -> c.Start:
-    """Add what other processes must know about ``before_cancel`` and ``should_retry``, which cannot be stored."""
-    is_judged = any(cancel and cancel.before_cancel for cancel in (given.cancel, declared.cancel))
-    return start._replace(judged=is_judged, start_functions=_deciding_functions(given, declared))
+def _with_functions(start: c.Start, options: RunOptions, declared: RunOptions) -> c.Start:
+    """Return the start with what other processes must know about ``before_cancel`` and ``should_retry``.
+
+    The functions themselves cannot be stored.
+    """
+    has_before_cancel = any(cancel and cancel.before_cancel for cancel in (options.cancel, declared.cancel))
+    return start._replace(judged=has_before_cancel, start_functions=_deciding_functions(options, declared))
 
 
-def _deciding_functions(given: RunOptions, declared: RunOptions) -> str | None:
-    """Return JSON of the names of a start's functions that decide about its run, and that other workers lack."""
+def _deciding_functions(options: RunOptions, declared: RunOptions) -> str | None:
+    """Return a JSON list of the deciding callbacks that only the start has passed; None if there are none.
+
+    These are ``should_retry`` and ``before_cancel``, if they differ from the workflow's. Other workers do not have
+    them.
+    """
     names = []
     for option, name in (("retry", "should_retry"), ("cancel", "before_cancel")):
-        function = getattr(getattr(given, option), name, None)
+        function = getattr(getattr(options, option), name, None)
         if function is not None and function != getattr(getattr(declared, option), name, None):
             names.append(name)
     return encode(names) if names else None
@@ -196,7 +227,10 @@ def _deciding_functions(given: RunOptions, declared: RunOptions) -> str | None:
 def start_child(
     transaction: Transaction, start: c.Start, parent: RunState, position: str, previous: Previous | None
 ) -> RunState:
-    """Start a child of `parent` at a position in its code. The child continues the run `previous`, if given."""
+    """Start a child run at a position in the code of `parent`, and return the child's state.
+
+    If `previous` is given, the child continues that earlier child run as a retry or fork.
+    """
     starters = (*parse_policy(start.policy).starters, *parse_policy(parent.policy).starters)
     start = inheriting(start, parent.labels)._replace(
         key=transaction.next_run_key(),
@@ -205,7 +239,7 @@ def start_child(
         position=position,
         depth=parent.depth + 1,
         has_timed_ancestor=is_timed(parent) or None,
-        keep_us=None,  # it is deleted with its parent, whose replay or retry may need it
+        keep_us=None,  # a child is deleted with its parent, whose replay or retry may need it
         policy=with_starters(spending.below(start.policy, parent.policy), starters),
         line=admission.queue_of_child(
             transaction, unsorted_sets.with_queue_in_use(transaction, start).line, parent.key
@@ -214,9 +248,12 @@ def start_child(
     return transaction.apply(None, start).state if previous is None else retry_child(transaction, start, previous)
 
 
-def inheriting(start: c.Start, stored: str) -> c.Start:
-    """Return a start with the labels that another run passes on. Its own values take precedence."""
-    passed_on = RunLabels.parse(stored).inherited
+def inheriting(start: c.Start, stored_labels: str) -> c.Start:
+    """Return a start with the labels that another run passes on. The start's own values take precedence.
+
+    `stored_labels` is that run's `RunState.labels`.
+    """
+    passed_on = RunLabels.parse(stored_labels).inherited
     if not passed_on:
         return start
     labels = RunLabels.parse(start.labels).inheriting(passed_on)
@@ -224,7 +261,7 @@ def inheriting(start: c.Start, stored: str) -> c.Start:
 
 
 def _add_starters_command(start: c.Start, existing: RunState) -> c.AddStarters | None:
-    """Return the command that adds a start's starters to the existing run that it joined; None if none is needed."""
+    """Return the command that adds a start's starters to the existing run that it returns; None if none is needed."""
     names = parse_policy(start.policy).starters
     is_needless = existing.is_final or set(names) <= set(parse_policy(existing.policy).starters)
     return None if is_needless else c.AddStarters(names)
@@ -240,14 +277,24 @@ def accept(
     workflow: Workflow[..., Any],
     start: c.Start,
     options: RunOptions | None,
-    who: Acting | None = None,
+    actor: Acting | None = None,
     *,
     when_full: str | None = None,
     claim_for: Callable[[Transaction, c.Start], c.Claim | None] | None = None,
 ) -> tuple[RunState, bool]:
-    """Store a run, and return it with True. An idempotency key or ``when_full`` may yield an existing run, with False.
+    """Store a new run, unless an idempotency key or ``when_full`` selects an existing run.
 
-    `when_full` overrides that of the limit. With `claim_for`, a worker may claim the run in the same commit.
+    Args:
+        transaction: the commit.
+        workflow: the workflow to run.
+        start: the result of `StartCommands.build`.
+        options: the options of the start. Only the ``when_full`` of their limit is read here.
+        actor: the user for whom a server acts, for the audit record.
+        when_full: overrides the ``when_full`` of the limit.
+        claim_for: returns a claim if this process's worker takes the new run in the same commit, or else None.
+
+    Returns:
+        The run's state, and whether the run is new.
 
     Raises:
         IdempotencyConflictError: the key was used with another input.
@@ -260,61 +307,72 @@ def accept(
         if existing is not None:
             command = _add_starters_command(start, existing)
             return existing if command is None else transaction.apply(existing.key, command).state, False
+        # If the start time has passed, the run joins its queue in this commit instead of waiting for a timer.
         if start.line is not None and overflow.is_due(start, transaction.now):
             start = start._replace(start_at=None)
     begins_at_once = start.line is None and start.start_at is None
     claim = claim_for(transaction, start) if claim_for is not None and begins_at_once else None
-    decision = transaction.apply(None, start if claim is None else start._replace(claim=claim), actor=who)
+    decision = transaction.apply(None, start if claim is None else start._replace(claim=claim), actor=actor)
     if claim is not None:
         transaction.claimed.append((decision.state, decision.events))
     return decision.state, True
 
 
 def accept_many(
-    transaction: Transaction, workflow: Workflow[..., Any], starts: Sequence[c.Start], who: Acting | None
+    transaction: Transaction, workflow: Workflow[..., Any], starts: Sequence[c.Start], actor: Acting | None
 ) -> list[str]:
-    """Store all runs of a batch or none. Return their ids, including those that already existed under their keys."""
+    """Store all runs of a batch or none, and return their ids. A start with a used key returns the existing run's id.
+
+    These starts always wait for their limit, whatever its ``when_full`` is.
+    """
     keyed = ((start.workflow, start.idempotency_key) for start in starts if start.idempotency_key is not None)
     transaction.preload(row[RUN_KEY] for row in transaction.prefetch("load_run_by_key", keyed))
-    return [accept(transaction, workflow, start, None, who, when_full="wait")[0].id for start in starts]
+    return [accept(transaction, workflow, start, None, actor, when_full="wait")[0].id for start in starts]
 
 
 def _existing_run(
     transaction: Transaction, workflow: Workflow[..., Any], start: c.Start, when_full: str
 ) -> RunState | None:
-    """Apply a start's idempotency key and ``when_full``. Return the existing run that it joins, if any."""
+    """Apply a start's idempotency key and ``when_full``. Return the existing run to use; None to create a run."""
     existing = _find_by_key(transaction, start, may_join=when_full == "join")
     if existing is not None:
-        unstored = (one.events[0] for one in transaction.altered if one.is_new and one.state.key == existing.key)
+        unstored = (
+            dirty.events[0] for dirty in transaction.altered if dirty.is_new and dirty.state.key == existing.key
+        )
         _check_same_input(admission.rows_in(transaction), workflow, start, existing, unstored)
         return existing
     joined = overflow.apply_when_full(transaction, start, when_full)
+    # Remember the key, so that a repetition of this start gets the same run.
     if joined is not None and start.idempotency_key is not None:
         transaction.execute("put_joined_key", start.workflow, start.idempotency_key, start.input_digest, joined.key)
     return joined
 
 
 def _find_by_key(transaction: Transaction, start: c.Start, *, may_join: bool) -> RunState | None:
-    """Return the run that an earlier start with the same idempotency key created or joined."""
+    """Return the run that an earlier start with the same idempotency key created or joined; None if there is none."""
     if start.idempotency_key is None:
         return None
     keyed = start.workflow, start.idempotency_key
     if not may_join or start.line is None:
         return transaction.find_keyed(*keyed)
-    admission.lock(transaction, start.line)  # first, or another process could join with this key meanwhile
+    # Lock before reading, or another process could join a run with this key meanwhile.
+    admission.lock(transaction, start.line)
     existing = transaction.find_keyed(*keyed)
-    joined = [] if existing else transaction.keys("find_joined_key", *keyed)  # its run may not be stored yet
+    # Only the key is read here, because the joined run may be part of this commit, and so not be stored yet.
+    joined = [] if existing else transaction.keys("find_joined_key", *keyed)
     return transaction.state_if_any(joined[0]) if joined else existing
 
 
 def _check_same_input(
     rows: Rows, workflow: Workflow[..., Any], start: c.Start, existing: RunState, unstored: Iterable[Event] = ()
 ) -> None:
-    """Reject a key that was used with another input. The current type decodes both, so a new default is no conflict.
+    """Reject a start whose idempotency key was used before with another input.
 
-    `unstored` has the first event of the existing run if that is part of the same commit.
+    If the digests differ, both inputs are decoded with the workflow's current parameters, so that a new default value
+    is no conflict. `unstored` has the first event of the existing run if that run is part of the same commit.
     """
-    digest, first = existing.input_digest, None
+    digest, earlier_input = existing.input_digest, None
+    # The earlier start with this key joined `existing`, so compare with the input of that start.
     if existing.idempotency_key != start.idempotency_key:
         joined = rows("find_joined_key", (start.workflow, start.idempotency_key))
         digest = next((str(digest) for _run, digest in joined), start.input_digest)
@@ -322,13 +380,16 @@ def _check_same_input(
         return
     if unsorted_sets.is_former_digest(start, digest):
         return
-    if digest == existing.input_digest:  # of a start that joined a run with another input, only the digest is stored
-        first = next((input_in(rows, event) for event in unstored), None) or read_input(rows, existing.key)
-    given, problem = expanded(start.input or ""), ""
+    # If the earlier start joined a run with another input, only its digest is stored, and there is nothing to decode.
+    if digest == existing.input_digest:
+        earlier_input = next((input_in(rows, event) for event in unstored), None) or read_input(rows, existing.key)
+    new_input, problem = expanded(start.input or ""), ""
     try:
-        data = given if isinstance(given, bytes) else given.encode()
-        for one in filter(None, (data, start.former_input)):
-            if first is not None and workflow.parameters.is_same(first, existing.input_digest, one):
+        data = new_input if isinstance(new_input, bytes) else new_input.encode()
+        for candidate in filter(None, (data, start.former_input)):
+            if earlier_input is not None and workflow.parameters.is_same(
+                earlier_input, existing.input_digest, candidate
+            ):
                 return
     except InvalidValueError as error:
         problem = "; ".join(f"{path} {message}" for path, message in error.problems[:1])
@@ -344,9 +405,10 @@ async def accept_within(
     options: RunOptions,
     now: int,
 ) -> RunState:
-    """As `accept`, but in the caller's transaction.
+    """Store a run like `accept`, but in the application's own transaction, and return the new or existing run.
 
-    Starters of an existing run that others can see are committed at once: the caller's lock would block its worker.
+    `options.connection` has that transaction. If the start returns a run that is already committed, its starters are
+    added in a commit of the engine, because a row lock in the caller's transaction would block the run's worker.
     """
     rows = []
     if (key := start.idempotency_key) is not None:
@@ -359,10 +421,12 @@ async def accept_within(
         state, is_new = await _store_within(store, readers, start, options.connection, when_full, now)
         if is_new:
             return state
-    # The caller's transaction may write nothing, and then its commit waits for no standby.
+    # Wait until the existing run is replicated. The caller's transaction may write nothing, and its commit then waits
+    # for no standby.
     stored = await readers.read_small(lambda reader: reader.durable(reader.load(state.key)))
     if key is not None:
         await readers.read(lambda reader: _check_same_input(reader.rows, workflow, start, state))
+    # The run exists only in the caller's transaction.
     if stored is None:
         await store.add_starters_within(options.connection, state.key, parse_policy(start.policy).starters)
     elif (command := _add_starters_command(start, stored)) is not None:
@@ -373,23 +437,25 @@ async def accept_within(
 async def _store_within(
     store: Store, readers: ReaderPool, start: c.Start, connection: Any, when_full: str, now: int
 ) -> tuple[RunState, bool]:
-    """Store a run in the caller's transaction, and return it with True; or return an existing run with False.
+    """Store a run in the caller's transaction, or find the run to use. Return the state, and whether the run is new.
 
-    The queue is not locked, since that would block all workers until the caller commits. The worker that wakes the run
-    after the commit queues it, and applies ``cancel`` and ``replace``.
+    The limit's queue is not locked, since that would block all workers until the caller commits. Instead, the run is
+    stored as a delayed start that is due at once. The worker that wakes the run after the commit queues it, and applies
+    ``cancel`` and ``replace``.
     """
     if start.line is None or not overflow.is_due(start, now):
         return await store.start_within(connection, start)
     if when_full == "join":
         quota = await readers.read_small(lambda reader: admission.Quotas(reader.rows).of(start))
-        found = await store.join_within(connection, start, quota)
-        if found is not None:
-            key, run_id = found
+        joinable = await store.join_within(connection, start, quota)
+        if joinable is not None:
+            key, run_id = joinable
             stored = await readers.read_small(lambda reader: reader.load(key))
-            if stored is None:  # the caller's transaction has started it
+            # The caller's own transaction has started that run, so no reader sees it. Derive a state for it.
+            if stored is None:
                 return decide(None, start._replace(key=key, id=run_id), now).state, False
-            # The caller may see an old snapshot.
+            # The caller's connection may see an old snapshot, so check that the run is still active.
             if not stored.is_final and stored.cancel == "none" and not stored.is_expired(now):
                 return stored, False
-    later = when_full if when_full in ("cancel", "replace") else None
-    return await store.start_within(connection, start._replace(start_at=now, when_full=later))
+    deferred_when_full = when_full if when_full in ("cancel", "replace") else None
+    return await store.start_within(connection, start._replace(start_at=now, when_full=deferred_when_full))

@@ -1,4 +1,9 @@
-"""Reads which limits a run's steps wait for, and why. Only a run that has ever waited for one causes a query."""
+"""Reads which limits the steps of a run are waiting for, and why.
+
+A step with a concurrency or rate limit needs a slot for each try, and waits in a queue until it gets one. There is one
+queue for each limit and key; `step_queue.py` manages them. This module only reads, for the views and the search for
+deadlocks.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,13 @@ from osprotocol._store.interface import Reader
 
 
 class StepWait(NamedTuple):
-    """The tries of one step of a run that wait in one queue. `since` is that of the oldest."""
+    """The tries of one step of a run that wait in the same queue.
+
+    Attributes:
+        line: the name of the queue.
+        step: the name of the step.
+        since: when the oldest of these tries began to wait.
+    """
 
     line: str
     step: str
@@ -20,13 +31,15 @@ class StepWait(NamedTuple):
 
 
 class LimitState(NamedTuple):
-    """A row of the query ``step_limit_state``: one limit and key that tries wait for.
+    """The state of one queue, as a row of the query ``step_limit_state``.
 
     Attributes:
-        paused_until: the end of its pause, at which a timer clears this.
-        due_at: when it may next have room; None if a try must end first.
-        taken: the slots in use.
-        reserved: the slots that are kept for woken tries until `due_at` or longer.
+        name: the name of the limit.
+        runs, starts, per_ms: the numbers of the limit; see `Quota`.
+        paused_until: the end of the limit's pause; None if it is not paused. A timer clears the value at that time.
+        due_at: when the limit may next have room; None if a try must end first.
+        taken: how many slots are in use.
+        reserved: how many slots are reserved for woken tries until `due_at` or longer.
     """
 
     name: str
@@ -51,13 +64,13 @@ class LimitState(NamedTuple):
 
 
 def step_waits_of(reader: Reader, run: RunState) -> list[StepWait]:
-    """Return the waits of a run's steps, oldest first."""
+    """Return the waits of a run's steps, oldest first. A run whose steps have never waited causes no query."""
     if run.format < STEP_LIMITS or run.is_final:
         return []
     waits = map(StepWait._make, reader.rows_for_display("step_waits_by_line", (run.key,)))
     return sorted(waits, key=lambda wait: (wait.since, wait.line, wait.step))
 
 
-def limit_state(reader: Reader, line: str) -> LimitState | None:
-    """Return the state of a queue; None if its last try has left meanwhile."""
-    return next(map(LimitState._make, reader.rows_for_display("step_limit_state", (line,))), None)
+def limit_state(reader: Reader, queue_name: str) -> LimitState | None:
+    """Return the state of a queue; None if the queue no longer exists because its last try has left."""
+    return next(map(LimitState._make, reader.rows_for_display("step_limit_state", (queue_name,))), None)

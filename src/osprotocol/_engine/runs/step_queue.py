@@ -1,9 +1,15 @@
-"""`StepQueue`: the slots and the waiting tries of one limit and key, in one transaction.
+"""`StepQueue`: the slots and the waiting tries of one step limit and key, within one transaction.
 
-Only `ask` lets a try begin. Whoever frees room merely wakes the next runs, and reserves that room for a few seconds,
-so a run that finds no worker blocks nobody for long. The lock and the record of starts are those of `admission.py`.
+Each try of a limited step needs a slot, and only `StepQueue.ask` grants one. A transaction that frees room does not
+hand it over. It *wakes* the runs of the next tries, and *reserves* the room for a few seconds, in which they ask again.
+So the limit never depends on a woken run, and a run that finds no worker blocks nobody for long.
 
-Tenants take turns: each waiting try has the number of a round, which is one more than that of its tenant's last.
+So that one run with many tries cannot starve the others, *tenants* (see `tenant_of`) take turns. Each waiting try gets
+the number of a round, its *turn*, which is one more than that of its tenant's last waiting try. The lowest turn goes
+first.
+
+`step_queues.py` opens the queues and stores them. The locks and the table of recent starts are shared with the limits
+of runs in `admission.py`. Tables and queries call a queue's name ``line``.
 """
 
 from __future__ import annotations
@@ -34,13 +40,21 @@ from osprotocol._values.json import digest
 from osprotocol.workflow import known_workflows
 
 RESERVED_US = 5 * US_PER_S
-"""How long room is kept for a try whose run was woken."""
+"""How long room is reserved for a try whose run was woken."""
 _AT_ONCE = 200
-"""How many tries one commit takes from a queue, and for how many room is kept at a time."""
+"""The most tries that one commit wakes from a queue, and the most reservations that a queue has at a time."""
 
 
 class StoredLimit(NamedTuple):
-    """A row of ``step_limits``."""
+    """A row of ``step_limits``. A queue has one only while tries wait or its limit is paused.
+
+    Attributes:
+        name: the name of the limit.
+        runs, starts, per_ms: the numbers of the limit; see `Quota`.
+        turn, queued_at: the `QueueOrder` of the front of the queue, where the search for the next try begins.
+        paused_until: no try may begin before this instant.
+        due_at: when a timer must fill the queue again; None if a try must end first.
+    """
 
     name: str
     runs: int | None
@@ -53,7 +67,7 @@ class StoredLimit(NamedTuple):
 
 
 class _Head(NamedTuple):
-    """A row of the query ``next_step_waits``."""
+    """A waiting try near the front of a queue, as a row of the query ``next_step_waits``. `run` is the run's key."""
 
     run: int
     position: str
@@ -63,14 +77,21 @@ class _Head(NamedTuple):
 
 
 def tenant_of(run: RunState) -> str:
-    """Return on whose behalf a run's steps take turns: the queue of its own limit, or else its parent, or itself."""
+    """Return the tenant on whose behalf a run's steps take turns.
+
+    That is the queue of the run's own limit if it has one, or else the run's parent, or else the run itself.
+    """
     if run.line is not None:
-        return digest(admission.main_queue(run.line).encode())[:DIGEST_CHARACTERS]  # its key may be long
+        return digest(admission.main_queue(run.line).encode())[:DIGEST_CHARACTERS]  # the limit's key may be long
     return run.parent_id or run.id
 
 
 def _will_come(transaction: Transaction, run: RunState) -> bool:
-    """Return whether a woken run is expected to ask soon: nothing holds it, and a worker has its workflow and queue."""
+    """Return whether a woken run is expected to ask for its slot soon, so that a reservation is worthwhile.
+
+    That is so if nothing holds the run, and a worker can execute it. A wrong True keeps a slot unused for
+    `RESERVED_US`. After a wrong False, the try may find no room, and wait again.
+    """
     if hold_on(run, is_queue_paused=paused_runs(transaction).skips(transaction, run)) is not None:
         return False
     if run.owner is not None:
@@ -78,47 +99,64 @@ def _will_come(transaction: Transaction, run: RunState) -> bool:
     transaction.expect("living_workers")
     peers = list(map(Peer._make, transaction.rows("living_workers")))
     if not peers:
-        return True  # no other run could use its turn
+        return True  # without workers, no other run could use the room either
     if any(peer.definition_for(run, transaction.state_if_any) is not None for peer in peers):
         return True
-    # A worker publishes a workflow a moment after its definition.
+    # A worker publishes a workflow a moment after it is defined, so this process may have one that no row lists yet.
     return run.workflow in known_workflows() and not any(run.workflow in known_in(peer.accepts) for peer in peers)
 
 
 class StepQueue:
-    """Reads a locked queue. Its changes are complete only after `fill` and `store`."""
+    """One queue of a step limit, loaded in a transaction that holds its lock.
 
-    def __init__(self, transaction: Transaction, writes: StepWrites, line: str) -> None:
-        self._transaction, self._writes, self._line = transaction, writes, line
+    The methods change counts in memory and buffer their writes. The changes are complete only after `fill` and `store`.
+    """
+
+    def __init__(self, transaction: Transaction, writes: StepWrites, queue_name: str) -> None:
+        self._transaction, self._writes, self._line = transaction, writes, queue_name
         now = transaction.now
-        transaction.expect("count_step_slots", line)
-        transaction.expect("step_reservations", line, now)
-        self._stored = stored = next(map(StoredLimit._make, transaction.rows("find_step_limit", line)), None)
-        self._taken: int = scalar(transaction.rows("count_step_slots", line))
-        reservations = transaction.rows("step_reservations", line, now)
-        self._until_by_woken: dict[tuple[int, str], int] = {(run, at): until for run, at, until in reservations}
+        transaction.expect("count_step_slots", queue_name)
+        transaction.expect("step_reservations", queue_name, now)
+        self._stored = stored = next(map(StoredLimit._make, transaction.rows("find_step_limit", queue_name)), None)
+        self._taken: int = scalar(transaction.rows("count_step_slots", queue_name))
+        reservations = transaction.rows("step_reservations", queue_name, now)
+        self._until_by_woken: dict[tuple[int, str], int] = {
+            (run, position): until for run, position, until in reservations
+        }
+        """The end of each reservation, by the key of the run and the position of the step."""
         self._name = "" if stored is None else stored.name
+        """The name of the limit; empty until a stored row or a call supplies it."""
         self._quota = Quota() if stored is None else Quota(stored.runs, stored.starts, stored.per_ms)
         self._paused_until = 0 if stored is None else stored.paused_until or 0
-        # Rounds are numbered from the present instant, so a new queue begins behind the remains of earlier ones.
+        # The search for the next try begins at `_front`, because PostgreSQL keeps the index entries of deleted rows
+        # until a vacuum. A new queue numbers its turns from the current time, and so begins past the entries of earlier
+        # queues.
         self._front = QueueOrder(now, 0) if stored is None else QueueOrder(stored.turn, stored.queued_at)
         self._has_waiting = stored is not None and bool(self._heads(1))
         self._start_periods_us: list[int] = []
+        """For each try that begins under a rate in this transaction, how long its start counts against the rate."""
         self._probes = 0
+        """How many more tries `fill` must wake even without room; see `probe`."""
         self._due_at: int | None = None
 
     # ------------------------------------------------------------------- asking
 
     def ask(self, run: RunState, slot: StepSlot, wait: StoredWait | None) -> bool:
-        """Give a try its slot, or let it wait. `wait` is its row in this queue. The numbers of its limit apply."""
+        """Give a try its slot, or put it in the queue. Return whether the try may begin.
+
+        The queue adopts the numbers of the call's limit, which a deploy may have changed. `wait` is the try's row in
+        this queue; None if the try asks for the first time.
+        """
         call, now = slot.call, self._transaction.now
         self._name, self._quota = call.limit, call.quota
         if wait is None:
+            # A new try overtakes no waiting try, and takes no reserved room.
             may_begin = not self._has_waiting and self._opens_at(list(self._until_by_woken.values())) == now
         elif wait.reserved_until is None:
-            return False  # a replay asks again, and keeps its place
+            return False  # The try has not been woken. A replay is asking again, and the try keeps its turn.
         else:
-            may_begin = self._opens_at([]) == now  # it has had its turn, even if it comes late
+            # The try was woken, so it ignores the reservations of others, even if its own has expired.
+            may_begin = self._opens_at([]) == now
         if not may_begin:
             self._enqueue(run, call, wait)
             return False
@@ -131,16 +169,22 @@ class StepQueue:
         return True
 
     def _enqueue(self, run: RunState, call: LimitedCall, wait: StoredWait | None) -> None:
+        """Put a try in the queue, and record in its run's journal why it waits.
+
+        A try that was woken but found no room returns to the front if its reservation still holds, or if no other try
+        of its tenant is waiting. Any other try gets its tenant's next turn.
+        """
         transaction, tenant = self._transaction, tenant_of(run)
         had_reservation = (run.key, call.position) in self._until_by_woken
         last_turn = self._writes.last_turn(tenant, self._line, self._front.turn)
-        # Of the many late tries of a resumed tenant, only one goes before the other tenants.
+        # A resumed tenant may come back with many tries whose reservations have expired. Only the first goes before the
+        # other tenants.
         keeps_turn = had_reservation or (wait is not None and last_turn is None)
         order = self._front if keeps_turn else QueueOrder((last_turn or self._front.turn) + 1, transaction.now)
 
         is_paused = self._paused_until > transaction.now
-        others = len(self._until_by_woken) - had_reservation
-        reason = reason_to_wait(self._quota, self._taken + others, is_paused=is_paused)
+        other_reservations = len(self._until_by_woken) - had_reservation
+        reason = reason_to_wait(self._quota, self._taken + other_reservations, is_paused=is_paused)
         until = self._paused_until if is_paused else None
         transaction.apply(run.key, c.QueueStep(run.epoch, call.position, call.step, call.limit, reason, until))
 
@@ -149,110 +193,138 @@ class StepQueue:
         self._until_by_woken.pop((run.key, call.position), None)
         self._has_waiting = True
 
-    def _opens_at(self, reservations: list[int]) -> int | None:
-        """Return when it may have room beside some reservations, given by their ends; None if a try must end first."""
+    def _opens_at(self, reservation_ends: list[int]) -> int | None:
+        """Return the earliest time at which another try may have room; None if a try must end first.
+
+        The result is the current time if there is room now. `reservation_ends` has the end of each reservation to
+        respect.
+        """
         now, runs = self._transaction.now, self._quota.runs
         if runs is not None and self._taken >= runs:
             return None
-        free = _AT_ONCE if runs is None else min(runs - self._taken, _AT_ONCE)
-        slot_at = now if len(reservations) < free else min(reservations)
-        return max(slot_at, self._paused_until, self._rate_opens_at(reservations))
+        free_slots = _AT_ONCE if runs is None else min(runs - self._taken, _AT_ONCE)
+        slot_at = now if len(reservation_ends) < free_slots else min(reservation_ends)
+        return max(slot_at, self._paused_until, self._rate_opens_at(reservation_ends))
 
-    def _rate_opens_at(self, reservations: list[int]) -> int:
-        """As `_opens_at`, for the rate alone. A reservation counts as a start at the instant when its run was woken."""
+    def _rate_opens_at(self, reservation_ends: list[int]) -> int:
+        """Return the earliest time at which the rate allows another try, which may be the current time.
+
+        A reservation counts as a start at the instant when its run was woken, but only for as long as the reservation
+        lasts.
+        """
         now, period_us = self._transaction.now, self._quota.per_ms * US_PER_MS
         if self._quota.starts is None:
             return now
-        ends = (min(until, until - RESERVED_US + period_us) for until in reservations)
+        ends = (min(until, until - RESERVED_US + period_us) for until in reservation_ends)
         counted_until = [end for end in ends if end > now]
-        rank = self._quota.starts - len(counted_until)
-        if rank < 1:
+        # The reservations leave this many starts for the period. If it has had that many, the oldest of them, or a
+        # reservation, has to expire first.
+        allowed_starts = self._quota.starts - len(counted_until)
+        if allowed_starts < 1:
             return min(counted_until)
         starts = admission.RecentStarts(self._transaction, self._line, self._quota)
         for _ in self._start_periods_us:
             starts.add_now()
-        oldest = starts.nth(rank)
-        return now if oldest is None else min([oldest + period_us, *counted_until])
+        oldest_start_at = starts.nth(allowed_starts)
+        return now if oldest_start_at is None else min([oldest_start_at + period_us, *counted_until])
 
     # ------------------------------------------------------------------ changing
 
     def add_slot(self, slot: StepSlot, worker: int) -> None:
-        """Count a try as executing."""
+        """Store that a try holds a slot in the worker with the key `worker`. This does not check for room."""
         self._writes.put_slot(slot, worker)
         self._taken += 1
 
     def free_slot(self, key: SlotKey) -> None:
-        """Free a slot, unless that has happened before."""
+        """Free a slot. Do nothing if the slot is already free."""
         if self._writes.has_slot(key):
             self._writes.delete_slot(key)
             self._taken -= 1
 
     def pause(self, call: LimitedCall, until: int) -> None:
-        """Let no try begin before an instant. A longer pause stays."""
+        """Let no try begin before `until`, unless the limit is already paused for longer.
+
+        `call` supplies the limit's name and numbers if the queue has no row yet.
+        """
         if not self._name:
             self._name, self._quota = call.limit, call.quota
         self._paused_until = max(self._paused_until, until)
 
     def remove(self, run: int, position: str) -> None:
-        """Take a try out of the queue."""
+        """Take a try out of the queue, together with its reservation. `run` is the key of its run."""
         self._writes.delete_wait(run, position)
         self._until_by_woken.pop((run, position), None)
 
     def end_reservation(self, run: int, position: str) -> None:
-        """Keep no more room for a try. It may still come."""
+        """Release the room that is reserved for a woken try. The try may still ask for a slot later."""
         if self._until_by_woken.pop((run, position), None) is not None:
             self._writes.execute("reserve_for_step", run, position, self._transaction.now)
 
     def first_declaration(self) -> Declaration | None:
-        """Return the step of the next try, and the limit for which it waits; None if no try waits."""
+        """Return the step of the first waiting try, with the limit that it waits for; None if no try waits."""
         self._writes.flush()
         has_key = self._line != line_of(self._name, None)
         return next((Declaration(head.step, self._name, has_key, self._quota) for head in self._heads(1)), None)
 
     def probe(self, tries: int = 1) -> None:
-        """Wake the next tries even without room, because their code may have another limit by now, or none."""
+        """Make `fill` wake this many tries even if there is no room.
+
+        A deploy may have changed or removed the limit of their step, and a try finds that out only when its code runs
+        again.
+        """
         self._probes += tries
 
     # ------------------------------------------------------------------- filling
 
     @property
     def first_search(self) -> tuple[str, int, int, int] | None:
-        """The arguments with which `fill` first reads ``next_step_waits``; None if no try waits."""
+        """The arguments of the first ``next_step_waits`` query of `fill`, for prefetching; None if no try waits."""
         return (self._line, *self._front, self._estimate_room() + 1) if self._has_waiting else None
 
     def fill(self) -> None:
-        """Wake the next tries for as long as there is room, and note when to do that again. Call it after a flush."""
-        left = _AT_ONCE
+        """Wake the next tries for as long as there is room, and work out when to fill the queue again.
+
+        Call `StepWrites.flush` first, because this queries the waiting tries.
+        """
+        wakeups_left = _AT_ONCE
         while self._has_waiting:
-            if left < _AT_ONCE:
-                self._writes.flush()  # or it would find the same tries again
-            wanted = self._estimate_room() + 1
-            heads = self._heads(wanted)
-            self._transaction.preload(head.run for head in heads[: wanted - 1])
+            if wakeups_left < _AT_ONCE:
+                self._writes.flush()  # or the query would return the tries that were just woken
+            # Read one more try than can be woken. It becomes the new front, and shows that the queue is not empty.
+            row_limit = self._estimate_room() + 1
+            heads = self._heads(row_limit)
+            self._transaction.preload(head.run for head in heads[: row_limit - 1])
             for head in heads:
                 self._front = QueueOrder(head.turn, head.queued_at)
                 self._due_at = self._opens_at(list(self._until_by_woken.values()))
                 has_room = self._due_at == self._transaction.now
-                if not (left and (has_room or self._probes)):
+                if not (wakeups_left and (has_room or self._probes)):
                     return
-                left -= 1
+                wakeups_left -= 1
                 if self._wake(head):
                     self._probes = max(0, self._probes - 1)
-            self._has_waiting = len(heads) == wanted
+            self._has_waiting = len(heads) == row_limit
         self._due_at = None
-        self._front = max(self._front, QueueOrder(self._transaction.now, 0))  # past those that have left from the back
+        # The queue is empty. Move the front past the turns of the tries that left without being woken.
+        self._front = max(self._front, QueueOrder(self._transaction.now, 0))
 
     def _estimate_room(self) -> int:
+        """Return an upper bound on how many tries can be woken now. It ignores recent starts and a pause."""
         runs, starts, _ = self._quota
-        free = _AT_ONCE if runs is None else runs - self._taken
-        room = min(free, starts or _AT_ONCE, _AT_ONCE) - len(self._until_by_woken)
+        free_slots = _AT_ONCE if runs is None else runs - self._taken
+        room = min(free_slots, starts or _AT_ONCE, _AT_ONCE) - len(self._until_by_woken)
         return max(room, min(self._probes, _AT_ONCE))
 
     def _heads(self, count: int) -> list[_Head]:
+        """Return the first `count` tries that wait and have not been woken."""
         return list(map(_Head._make, self._transaction.rows("next_step_waits", self._line, *self._front, count)))
 
     def _wake(self, head: _Head) -> bool:
-        """Take a try from the front, and return whether room is kept for it. Any other asks when it can."""
+        """Wake the run of the try at the front, and return whether room was reserved for the try.
+
+        A try whose run is not expected soon leaves the queue without a reservation, and asks again when its run
+        continues. The try of a run that has ended is deleted.
+        """
         transaction, is_expected = self._transaction, False
         with transaction.isolated(f"cannot wake the run in row {head.run} for the limit {self._name!r}"):
             run = transaction.state_if_any(head.run)
@@ -268,16 +340,20 @@ class StepQueue:
         return is_expected
 
     def store(self) -> int | None:
-        """Write the starts and the row of the limit, which an idle one does without. Return its timer, if new."""
+        """Write this transaction's starts and the queue's row. An idle queue has no row, so that is deleted.
+
+        Returns when the queue must be filled again, if its row has changed and has a timer; otherwise None.
+        """
         transaction, now = self._transaction, self._transaction.now
         starts = ((self._line, now, now + period_us) for period_us in self._start_periods_us)
+        # Despite its name, this table also has the starts of tries, for which no row of a run stands.
         transaction.change_many("add_deleted_start", starts)
         paused_until = self._paused_until if self._paused_until > now else None
         if not (self._has_waiting or paused_until):
             if self._stored is not None:
                 transaction.execute("delete_step_limit", self._line)
             return None
-        due_at = paused_until or self._due_at  # nothing begins during a pause, and its end clears it
+        due_at = paused_until or self._due_at  # nothing begins during a pause, and a timer has to clear it
         row = StoredLimit(self._name, *self._quota, *self._front, paused_until, due_at)
         if row == self._stored:
             return None

@@ -1,4 +1,13 @@
-"""What a transaction does to the queues of steps. Each is opened once, and filled as the last step of the commit."""
+"""Admits the tries of steps that have a concurrency or rate limit: the operations that workers commit.
+
+Each try needs a *slot*, and waits in the queue of its limit and key until it gets one. When room comes free, the next
+tries are *woken*, and the room is *reserved* for them until they ask again. `step_queue.py` has these rules for a
+single queue.
+
+The functions here lock and open the queues that a transaction touches, each once. At the end of the commit, the engine
+calls `fill_all`, which wakes the next tries of every opened queue and stores the changes. So opening a queue is enough
+to have it filled. Tables and `LimitedCall` call a queue's name ``line``, and a parameter `run` or `worker` is a key.
+"""
 
 from __future__ import annotations
 
@@ -17,11 +26,15 @@ from osprotocol._store.transaction import Transaction
 from osprotocol.errors import FencedError
 
 _QUEUES_AT_ONCE = 100
+"""How many queues one commit handles for timers, or checks after a deploy."""
 _PROBES_PER_LOST_LIMIT = 16
-"""Each step that has lost its limit wakes so many others, so that a long queue is gone after a few waves."""
+"""How many further tries are woken for each step that a deploy has taken out of a queue. Those may wake more in turn,
+so a long queue is empty after a few commits."""
 
 
 class _Opened(NamedTuple):
+    """The queues that a transaction has opened, and their buffered writes. It is kept in `Transaction.step_queues`."""
+
     queue_by_line: dict[str, StepQueue]
     writes: StepWrites
 
@@ -32,26 +45,28 @@ def _opened(transaction: Transaction) -> _Opened:
     return transaction.step_queues
 
 
-def _open(transaction: Transaction, line: str) -> StepQueue:
-    queue_by_line, writes = _opened(transaction)
-    if line not in queue_by_line:
-        admission.lock(transaction, line)
-        queue_by_line[line] = StepQueue(transaction, writes, line)
-    return queue_by_line[line]
+def _open(transaction: Transaction, queue_name: str) -> StepQueue:
+    """Return a queue, which is locked and loaded on its first use in the transaction."""
+    queue_by_name, writes = _opened(transaction)
+    if queue_name not in queue_by_name:
+        admission.lock(transaction, queue_name)
+        queue_by_name[queue_name] = StepQueue(transaction, writes, queue_name)
+    return queue_by_name[queue_name]
 
 
-def _open_all(transaction: Transaction, lines: Iterable[str]) -> list[StepQueue]:
-    return transaction.for_each(_open, admission.lock_all(transaction, lines))
+def _open_all(transaction: Transaction, queue_names: Iterable[str]) -> list[StepQueue]:
+    """Open several queues, with their locks in the order that avoids deadlocks, and with shared round trips."""
+    return transaction.for_each(_open, admission.lock_all(transaction, queue_names))
 
 
 # ------------------------------------------------------------------------ for one try
 
 
 def ask(transaction: Transaction, slot: StepSlot) -> bool:
-    """Give a try its slot, or let it wait. Return whether it may begin.
+    """Give a try its slot, or put it in the queue. Return whether the try may begin.
 
     Raises:
-        FencedError: its attempt no longer owns the run.
+        FencedError: the try's attempt no longer owns the run.
     """
     run, call = transaction.state(slot.run), slot.call
     if not run.is_owned(slot.epoch):
@@ -63,13 +78,14 @@ def ask(transaction: Transaction, slot: StepSlot) -> bool:
         return True  # this commit is repeated, because its acknowledgement was lost
     wait = writes.find_wait(run.key, call.position)
     if wait is not None and wait.line != call.line:
-        leave(transaction, run.key, run.epoch, call.position, has_lost_limit=True)  # a deploy has changed name or key
+        # The try waits in another queue, because a deploy has changed the limit's name or key.
+        leave(transaction, run.key, run.epoch, call.position, has_lost_limit=True)
         wait = None
     return queue.ask(run, slot, wait)
 
 
 def release(transaction: Transaction, slot: StepSlot, pause_ms: int) -> None:
-    """Free a slot, and let no try of its limit begin for a while."""
+    """Free a slot. If `pause_ms` is not 0, also let no try in its queue begin for that long."""
     transaction.expect("find_step_slot", *slot.key)
     queue = _open(transaction, slot.call.line)
     queue.free_slot(slot.key)
@@ -78,7 +94,10 @@ def release(transaction: Transaction, slot: StepSlot, pause_ms: int) -> None:
 
 
 def _queue_of_wait(transaction: Transaction, run: int, epoch: int, position: str) -> StepQueue | None:
-    """Return the queue in which a step waits; None if there is none, or if its row is another attempt's by now."""
+    """Return the queue in which the step at `position` waits; None if the step is in no queue.
+
+    The result is also None if the claim with `epoch` has ended, because the row may then belong to a later claim.
+    """
     if not transaction.state(run).is_owned(epoch):
         return None
     wait = _opened(transaction).writes.find_wait(run, position)
@@ -86,7 +105,11 @@ def _queue_of_wait(transaction: Transaction, run: int, epoch: int, position: str
 
 
 def leave(transaction: Transaction, run: int, epoch: int, position: str, *, has_lost_limit: bool) -> None:
-    """Take a step out of its queue. If a deploy has removed its limit, the next ones may have lost it too."""
+    """Take a step out of its queue, if it is in one.
+
+    With `has_lost_limit`, a deploy has removed or changed the step's limit. The next tries may have lost it too, so
+    some of them are woken to find out.
+    """
     if (queue := _queue_of_wait(transaction, run, epoch, position)) is not None:
         queue.remove(run, position)
         if has_lost_limit:
@@ -94,7 +117,7 @@ def leave(transaction: Transaction, run: int, epoch: int, position: str, *, has_
 
 
 def step_aside(transaction: Transaction, run: int, epoch: int, position: str) -> None:
-    """Pass on the room that is kept for a step."""
+    """Release the room that is reserved for a woken step which cannot use it now, so that the next try gets it."""
     if (queue := _queue_of_wait(transaction, run, epoch, position)) is not None:
         queue.end_reservation(run, position)
 
@@ -103,17 +126,20 @@ def step_aside(transaction: Transaction, run: int, epoch: int, position: str) ->
 
 
 def free_slots_of(transaction: Transaction, worker: int, *, but: Container[SlotKey] = ()) -> None:
-    """Free the slots of a worker, except some."""
+    """Free all slots that a worker holds, except those in `but`."""
     _opened(transaction).writes.flush()
     rows = transaction.rows("step_slots_of_worker", worker)
-    line_by_slot = {slot: line for *key, line in rows if (slot := SlotKey._make(key)) not in but}
-    _open_all(transaction, line_by_slot.values())
-    for slot, line in line_by_slot.items():
-        _open(transaction, line).free_slot(slot)
+    queue_name_by_slot = {slot: queue_name for *key, queue_name in rows if (slot := SlotKey._make(key)) not in but}
+    _open_all(transaction, queue_name_by_slot.values())
+    for slot, queue_name in queue_name_by_slot.items():
+        _open(transaction, queue_name).free_slot(slot)
 
 
 def restate_slots(transaction: Transaction, worker: int, held: Collection[StepSlot]) -> None:
-    """Store that a worker holds some slots, whatever the store says of them."""
+    """Store that a worker holds these slots, whether or not the store has them and the limits have room.
+
+    A worker does this after it has registered again, or after a failover has lost commits.
+    """
     _open_all(transaction, (slot.call.line for slot in held))
     for slot in held:
         queue = _open(transaction, slot.call.line)
@@ -122,21 +148,36 @@ def restate_slots(transaction: Transaction, worker: int, held: Collection[StepSl
 
 
 def probe_undeclared(transaction: Transaction, declared: Container[Declaration], after: str) -> str | None:
-    """Wake the first try of each queue in a batch, unless its step has that limit. Return where to continue."""
-    lines = [line for (line,) in transaction.rows("step_limits_after", after, _QUEUES_AT_ONCE)]
-    for queue in _open_all(transaction, lines):
+    """Wake the first try of each queue whose limit a deploy may have changed, for one batch of queues.
+
+    A waiting try learns of a changed limit only when its code runs again, which a full queue could delay indefinitely.
+
+    Args:
+        transaction: the commit.
+        declared: the limits that the steps of this worker have. A queue whose first try matches one is left alone.
+        after: the name of the last queue of the previous batch; "" for the first batch.
+
+    Returns:
+        The value of `after` for the next batch; None if this batch was the last.
+    """
+    queue_names = [queue_name for (queue_name,) in transaction.rows("step_limits_after", after, _QUEUES_AT_ONCE)]
+    for queue in _open_all(transaction, queue_names):
         first = queue.first_declaration()
         if first is not None and first not in declared:
             queue.probe()
-    return lines[-1] if len(lines) == _QUEUES_AT_ONCE else None
+    return queue_names[-1] if len(queue_names) == _QUEUES_AT_ONCE else None
 
 
 def open_due(transaction: Transaction, first_at: int) -> int | None:
-    """Make this commit fill a batch of the queues whose timers are due. Return when the first of the others is."""
+    """Open a batch of the queues whose timers are due, so that this commit fills them.
+
+    `first_at` is the earliest timer of any queue. Returns the earliest timer of the queues that were not opened, or
+    None.
+    """
     if first_at > transaction.now:
         return first_at
     rows = transaction.rows("due_step_limits", _QUEUES_AT_ONCE + 1)
-    due = [line for line, due_at in rows[:_QUEUES_AT_ONCE] if due_at <= transaction.now]
+    due = [queue_name for queue_name, due_at in rows[:_QUEUES_AT_ONCE] if due_at <= transaction.now]
     _open_all(transaction, due)
     return next((due_at for _, due_at in rows[len(due) :]), None)
 
@@ -145,11 +186,14 @@ def open_due(transaction: Transaction, first_at: int) -> int | None:
 
 
 def fill_all(transaction: Transaction) -> None:
-    """Let the steps of ended and held runs make way, and then fill and store each queue that was opened."""
+    """Wake the next tries of each queue that the transaction has opened, and store the queues.
+
+    The engine calls this at the end of a commit. It sets `Transaction.step_limit_due_at` to the earliest new timer.
+    """
     if transaction.may_affect_step_waits:
         _make_way(transaction)
-    queue_by_line, writes = _opened(transaction)
-    queues = queue_by_line.values()
+    queue_by_name, writes = _opened(transaction)
+    queues = queue_by_name.values()
     writes.flush()
     heads = transaction.prefetch("next_step_waits", filter(None, (queue.first_search for queue in queues)))
     transaction.preload(run for run, *_ in heads)
@@ -165,17 +209,24 @@ def _make_way(transaction: Transaction) -> None:
     _opened(transaction).writes.flush()
     keys = sorted(ended | held)
     transaction.prefetch("step_waits_of_run", ((key,) for key in keys))
-    waits = [(key, position, line) for key in keys for position, line, *_ in transaction.rows("step_waits_of_run", key)]
-    _open_all(transaction, (line for *_, line in waits))
-    for key, position, line in waits:
+    waits = [
+        (key, position, queue_name)
+        for key in keys
+        for position, queue_name, *_ in transaction.rows("step_waits_of_run", key)
+    ]
+    _open_all(transaction, (queue_name for *_, queue_name in waits))
+    for key, position, queue_name in waits:
         if key in ended:
-            _open(transaction, line).remove(key, position)
+            _open(transaction, queue_name).remove(key, position)
         else:
-            _open(transaction, line).end_reservation(key, position)
+            _open(transaction, queue_name).end_reservation(key, position)
 
 
 def _stopped_runs(transaction: Transaction) -> tuple[set[int], set[int]]:
-    """Of the runs whose steps may wait, return those whose attempts this commit ends, and those that it holds."""
+    """Return the keys of the runs whose attempts this commit ends, and the keys of the runs that it newly holds.
+
+    A run is held by a pause or an open gate, for example. Only runs whose format allows waiting steps are considered.
+    """
     ended, held = set[int](), set[int]()
     for altered in transaction.altered:
         before, run = altered.before, altered.state

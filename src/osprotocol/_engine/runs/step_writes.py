@@ -1,6 +1,8 @@
-"""`StepWrites`: holds back a transaction's writes to the queues of steps.
+"""`StepWrites`: buffers a transaction's writes to the waiting tries and the slots of limited steps.
 
-On PostgreSQL, a write drops what was read ahead from its table, so each try of a batch would cost its own round trips.
+On PostgreSQL, a write discards the prefetched rows of its table. If each try of a batch wrote at once, the next would
+need its own round trips. So the writes are delayed, and the lookups in between are answered as if they had been made.
+`step_queue.py` explains the queues, their turns and tenants. A parameter `run` or `worker` is a key.
 """
 
 from __future__ import annotations
@@ -13,7 +15,13 @@ from osprotocol._store.transaction import Transaction
 
 
 class StoredWait(NamedTuple):
-    """A row of the query ``find_step_wait``."""
+    """The row of a try in a queue, from the query ``find_step_wait``.
+
+    Attributes:
+        line: the name of the queue.
+        since: when the try began to wait.
+        reserved_until: None while the try waits. Once it is woken, the end of the time for which room is reserved.
+    """
 
     line: str
     since: int
@@ -21,52 +29,60 @@ class StoredWait(NamedTuple):
 
 
 class QueueOrder(NamedTuple):
-    """Where a try stands in the queue of its step. The lowest goes first."""
+    """The sort key of a waiting try in its queue. The lowest goes first."""
 
     turn: int  # the number of its round; tenants take turns
-    queued_at: int  # its rank within the round
+    queued_at: int  # when it joined the queue, which orders the tries of one round
 
 
 class StepWrites:
-    """Answers the lookups of single rows as if the writes were made. Call `flush` before any other query."""
+    """A write buffer whose lookup methods see the buffered writes.
+
+    Call `flush` before any other query of ``step_waits`` or ``step_slots``.
+    """
 
     def __init__(self, transaction: Transaction) -> None:
         self._transaction = transaction
         self._pending: list[tuple[str, tuple[object, ...]]] = []
         self._wait_by_step: dict[tuple[int, str], StoredWait | None] = {}
+        """The buffered rows, by the key of the run and the position of the step. None stands for a deleted row."""
         self._exists_by_slot: dict[SlotKey, bool] = {}
         self._last_turn_by_tenant: dict[tuple[str, str], int] = {}
+        """The highest turn among the buffered rows, by tenant and name of the queue."""
 
     def execute(self, query: str, *arguments: object) -> None:
-        """Hold back a write that changes none of those answers."""
+        """Buffer a write. The lookup methods do not see it, so it must not change what they need to return."""
         self._pending.append((query, arguments))
 
     def flush(self) -> None:
-        """Make the writes, in their order."""
+        """Pass the buffered writes to the transaction, in their order."""
         pending, self._pending = self._pending, []
         for query, arguments in pending:
             self._transaction.execute(query, *arguments)
 
     def find_wait(self, run: int, position: str) -> StoredWait | None:
-        """Return the row of a step that waits or was woken."""
+        """Return the row of the step at `position`, which waits or was woken; None if the step is in no queue."""
         if (run, position) in self._wait_by_step:
             return self._wait_by_step[run, position]
         return next(map(StoredWait._make, self._transaction.rows("find_step_wait", run, position)), None)
 
-    def last_turn(self, tenant: str, line: str, front_turn: int) -> int | None:
-        """Return the highest round in which a tenant has a waiting try."""
-        stored: int | None = scalar(self._transaction.rows("last_turn_of_tenant", tenant, line, front_turn))
-        return max(filter(None, (stored, self._last_turn_by_tenant.get((tenant, line)))), default=None)
+    def last_turn(self, tenant: str, queue_name: str, front_turn: int) -> int | None:
+        """Return the highest turn among a tenant's waiting tries in a queue; None if it has no waiting try.
+
+        `front_turn` is the turn at the front of the queue, below which the query does not search.
+        """
+        stored: int | None = scalar(self._transaction.rows("last_turn_of_tenant", tenant, queue_name, front_turn))
+        return max(filter(None, (stored, self._last_turn_by_tenant.get((tenant, queue_name)))), default=None)
 
     def put_wait(self, run: int, call: LimitedCall, tenant: str, since: int, order: QueueOrder) -> None:
-        """Put a step into its queue."""
+        """Put a try in its queue at `order`. If the try was woken before, it is waiting again."""
         self.execute("put_step_wait", run, call.position, call.step, call.line, tenant, since, *order)
         self._wait_by_step[run, call.position] = StoredWait(call.line, since, None)
         last_turn = self._last_turn_by_tenant.get((tenant, call.line), 0)
         self._last_turn_by_tenant[tenant, call.line] = max(order.turn, last_turn)
 
     def delete_wait(self, run: int, position: str) -> None:
-        """Delete the row of a step."""
+        """Take the step at `position` out of its queue."""
         self.execute("delete_step_wait", run, position)
         self._wait_by_step[run, position] = None
 
@@ -82,6 +98,6 @@ class StepWrites:
         self._exists_by_slot[slot.key] = True
 
     def delete_slot(self, key: SlotKey) -> None:
-        """Delete the row of a slot."""
+        """Free a slot by deleting its row."""
         self.execute("delete_step_slot", *key)
         self._exists_by_slot[key] = False

@@ -1,1 +1,1 @@
-"""What starts and claims do only because of earlier releases."""
+"""The parts of starting and claiming a run that exist only for the workers and data of earlier releases."""

@@ -1,4 +1,9 @@
-"""Workers of earlier releases on the same database: what they must not execute, and what they leave behind."""
+"""Keeps new runs from older workers that would misread them, and repairs what such workers leave behind.
+
+Workers of several releases can share a database during an upgrade. A worker executes only the runs whose *format* it
+knows (see `_lifecycle/formats.py`), so a start that uses a newer feature needs a newer format. An older worker may also
+store a run as ready that this release would hold, which the claimer corrects with these functions.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +23,12 @@ from osprotocol.protocol.run import RunOptions
 from osprotocol.workflow import Workflow
 
 _newer_given = attrgetter(*NEWER_OPTIONS)
+"""Returns the values of the options of a start that release 0.2.0 does not know."""
 _newer_declared = attrgetter(*NEWER_OPTIONS.keys() - {"queue"})  # a workflow's own queue is not stored with its runs
 
 
 def format_of_start(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> int:
-    """Return the format that keeps a new run from workers that would misread its input or ignore an option."""
+    """Return the lowest format that keeps a new run from workers that would misread its input or ignore an option."""
     format = format_of(data) if has_metadata(data) else FIRST_FORMAT
     has_newer_option = any(_newer_given(options) + _newer_declared(workflow.options))
     if has_newer_option or workflow._keep_ms is not None:
@@ -31,15 +37,19 @@ def format_of_start(workflow: Workflow[..., Any], data: bytes, options: RunOptio
 
 
 def correct_readiness(transaction: Transaction, run: RunState) -> None:
-    """Correct a held run that is stored as ready. An older release takes every cleanup for ready."""
-    transaction.apply(run.key, c.Note("run.status"))  # any event derives the readiness again
+    """Correct the row of a run that is stored as ready although something holds it.
+
+    An older release treats every cancelled run that has yet to clean up as ready.
+    """
+    transaction.apply(run.key, c.Note("run.status"))  # any event makes `decide` derive the readiness again
     transaction.keep()
 
 
 def hold_overlooked_poison(transaction: Transaction, run: RunState) -> bool:
-    """Hold a run that is ready although it has crashed too many workers. Return whether it is such a run.
+    """Hold a ready run for a person's decision if it has crashed too many workers. Return whether it was held.
 
-    A release up to 0.2.0 has recovered it, and cannot read the crash count of a run in a later format.
+    Such a *poison* run is normally held when its worker dies. But a release up to 0.2.0 may have recovered it, and
+    cannot read the crash count of a run in a later format.
     """
     if run.deaths < limits.DEATHS_BEFORE_POISON or run.cancel != "none":
         return False

@@ -1,6 +1,9 @@
-"""Releases up to 0.3.0 wrote sets unsorted, so their runs may spell an equal input or key of a limit differently.
+"""Matches a start with the runs of releases up to 0.3.0, which wrote sets to JSON without sorting them.
 
-A start carries both spellings, to find such a run by its idempotency key and to share a limit with it.
+If the arguments or the key of a limit contain a set, such a run may have other JSON for an equal value. A repeated
+start with the same idempotency key would then be rejected as a conflict, and runs with the same key would get two
+queues and exceed their limit. So a start also carries the *former*, unsorted spellings, in `Start.former_input` and
+`Start.former_line`. The latter is the name of a limit's queue.
 """
 
 from __future__ import annotations
@@ -17,26 +20,27 @@ from osprotocol.workflow import Workflow
 
 
 def former_input(data: bytes) -> bytes | None:
-    """Return an input as those releases wrote it; None if that is no different."""
+    """Return the JSON of the arguments with unsorted sets; None if sorting has changed nothing."""
     return data.former if type(data) is Reordered else None
 
 
 def former_queue(queue: str, workflow: Workflow[..., Any], data: bytes, limit: Limit) -> str | None:
-    """Return the queue of a start's own limit as those releases named it; None if it cannot differ.
+    """Return the name that `queue` has with unsorted sets; None if the name cannot contain a set.
 
-    A workflow's limit needs none, because workers move the older runs to the new queue.
+    This is needed only for a limit that is passed with the start. For a workflow's declared limit, workers move the
+    older runs to the new queue.
     """
     may_have_set = "{" in queue
     return unsorted(admission.queue_of, workflow, former_of(data), limit) if may_have_set else None
 
 
 def with_queue_in_use(transaction: Transaction, start: c.Start) -> c.Start:
-    """Return the start in its former queue, for as long as a run has a slot there."""
+    """Return the start in its former queue if a run still has a slot there; otherwise the start unchanged."""
     if start.former_line and admission.count_taken_slots(transaction, start.former_line):
         return start._replace(line=start.former_line)
     return start
 
 
 def is_former_digest(start: c.Start, digest: str) -> bool:
-    """Return whether those releases gave this digest to the start's input."""
+    """Return whether `digest` is that of the start's input with unsorted sets."""
     return start.former_input is not None and digest == digest_of_input(start.former_input)
