@@ -355,7 +355,10 @@ def _is_inherited(transaction: Transaction, record: Recorded, could_decide: Judg
 
 
 def _was_passed(request: RequestState) -> bool:
-    """Return whether an approval let its run continue: it was approved, also by expiring, or rejected harmlessly."""
+    """Return whether an approval let its run continue.
+
+    It did if it was approved, by votes or by its timeout, or was rejected with ``on_reject="continue"``.
+    """
     is_approved = request.status == "approved" or (request.status == "expired" and bool(request.auto_approve))
     return is_approved or (request.status == "rejected" and request.on_reject == "continue")
 

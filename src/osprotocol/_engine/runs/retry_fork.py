@@ -203,7 +203,10 @@ def _start_after(transaction: Transaction, source: _Source, new: NewRun, review:
 
 
 def _origin(transaction: Transaction, source: _Source, new: NewRun) -> str:
-    """Return the JSON that says where the new run comes from, and from what its keys and random values derive."""
+    """Return the JSON for the new run's `RunState.origin`.
+
+    It names the source, and says what the run's idempotency keys and generated values derive from.
+    """
     state = source.state
     history = source.kept if new.kind == "retry" else read_journal(source.events)
     origin = {

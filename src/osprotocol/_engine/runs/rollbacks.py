@@ -53,7 +53,10 @@ def obstacle_to_retry(transaction: Transaction, history: History, plan: RetryPla
 
 
 def _missing_undo(history: History) -> str | None:
-    """Return the words for a saga whose work may not be fully undone, to follow a run's name; None if there is none."""
+    """Return why the work of a saga may not be fully undone; None if no saga has that problem.
+
+    The text continues a sentence whose subject is the run, as in "has skipped the undo refund of a saga".
+    """
     for block in history.saga_blocks().values():
         if block.is_open:
             return "has ended before a saga was rolled back"

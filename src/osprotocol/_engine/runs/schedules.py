@@ -75,7 +75,7 @@ def start_due(
 
 
 def next_due(rows: Rows, now: int) -> int | None:
-    """Return the earliest due time, past or future, of the schedules that this process can start."""
+    """Return the earliest due time, past or future, of the schedules that this process can start, or None."""
     due, later = _due_and_next(rows, now)
     return min((at for at, _ in due), default=later)
 

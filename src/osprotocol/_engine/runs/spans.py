@@ -98,6 +98,7 @@ class RunSpans:
         self._requests.clear()
 
     def _export(self, tracer: Tracer, state: RunState, events: list[Event]) -> None:
+        """Export a run's start span if this commit began it, and a span for each end of a wait or the run."""
         start = self._starts.get(state.trace_context)
         if start is not None:
             start.end(self._clock.now())

@@ -113,7 +113,7 @@ class StartCommands:
     def _with_rare_options(
         self, start: c.Start, workflow: Workflow[..., Any], data: bytes, options: RunOptions
     ) -> c.Start:
-        """Add what most runs lack: functions that decide about the run, limits, an expiry and ``keep``."""
+        """Return the start with the options that most runs lack: callbacks, a limit, an expiry and ``keep``."""
         declared = workflow.options
         if options.retry or options.cancel or declared.cancel:
             start = _with_functions(start, options, declared)

@@ -205,6 +205,7 @@ def fill_all(transaction: Transaction) -> None:
 
 
 def _make_way(transaction: Transaction) -> None:
+    """Remove the tries of the attempts that this commit ends, and the reservations of the runs that it holds."""
     ended, held = _stopped_runs(transaction)
     _opened(transaction).writes.flush()
     keys = sorted(ended | held)
