@@ -144,11 +144,11 @@ def prefetch(transaction: Transaction, queues: Sequence[str], quotas: Quotas) ->
     limit_settings = {
         SETTING + dirty.state.workflow for queue in queues for dirty in transaction.dirty_runs_in_queues(queue)
     }
-    for name in (PAUSES, *limit_settings):
-        transaction.expect("find_setting", name)
+    for setting in (PAUSES, *limit_settings):
+        transaction.expect("find_setting", setting)
     for queue in queues:
         transaction.expect("count_places", queue)
-    heads = (_head_of(transaction, name) for queue in queues for name in (queue, queue + SIDE))
+    heads = (_head_of(transaction, queue_name) for queue in queues for queue_name in (queue, queue + SIDE))
     # Also load the first runs of each queue. How many `fill` needs is estimated from the number of changed runs there.
     if transaction.prefetch("next_in_line", heads):
         transaction.preload(

@@ -426,7 +426,7 @@ async def accept_within(
     stored = await readers.read_small(lambda reader: reader.durable(reader.load(state.key)))
     if key is not None:
         await readers.read(lambda reader: _check_same_input(reader.rows, workflow, start, state))
-    # The run exists only in the caller's transaction.
+    # If no reader sees the run, it exists only in the caller's transaction.
     if stored is None:
         await store.add_starters_within(options.connection, state.key, parse_policy(start.policy).starters)
     elif (command := _add_starters_command(start, stored)) is not None:
