@@ -56,7 +56,7 @@ class _Work(NamedTuple):
     may_affect_workers: bool
 
     def estimated_from(self, new_runs: int) -> _Work:
-        """Return the work of a scan with its new runs counted as ready, if any run is."""
+        """Return a copy whose ready count is the number of new runs in a scan, provided that any run is ready."""
         return self._replace(ready=max(1, new_runs)) if self.ready else self
 
 

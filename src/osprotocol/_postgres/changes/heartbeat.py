@@ -173,7 +173,8 @@ class Heartbeat:
     def _observe(self, workers: list[_WorkerRow]) -> None:
         """Record whose counters have changed since the last observation. The caller holds the lock."""
         now = monotonic_s()
-        has_gap = now - self._observed_at > 2 * BEAT_S + 1.0  # time without observations does not count
+        # After a gap in the observations, the silence of every worker is timed from the beginning.
+        has_gap = now - self._observed_at > 2 * BEAT_S + 1.0
         previous_observations = {} if has_gap else self._seen
         self._observed_at = now
         self._seen, self._beating = {}, set()

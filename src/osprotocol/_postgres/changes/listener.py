@@ -191,6 +191,7 @@ class NotificationListener:
             self._connection.close()
 
     def _may_rest(self) -> bool:
+        """Return whether nothing needs the listener. The caller must assign the result to `is_resting`."""
         if monotonic_s() < self._awake_until or self._unsent is not None or self._heartbeat.is_leaving:
             return False
         # The flag is set before `is_needed` is called, so that a need that arises right now wakes the thread.

@@ -1,7 +1,9 @@
-"""`DryRun`: finds the reads and locks of a batch's operations, so that all of them share their round trips.
+"""Discovers the reads and locks of a batch's operations in advance, so that they can share round trips.
 
-Each operation runs until it needs an answer that is not cached. Those answers are fetched together, and it runs again.
-Nothing that it does is kept, so a dry run that goes another way than the real one only costs time.
+Operations read as they go, so a batch of a hundred could take hundreds of round trips. `PostgresTransaction` therefore
+first runs them against a `DryRun`, where each stops at the first read that is not cached. It fetches all those reads
+together and repeats. A read is described by a `Need`, which is the name of a query with its arguments. Nothing that a
+dry run does is kept, so if it takes another path than the real execution, that only costs time.
 """
 
 from __future__ import annotations
@@ -18,43 +20,57 @@ from osprotocol._store.transaction import Cache, Transaction
 T = TypeVar("T")
 R = TypeVar("R")
 Outcome = Literal["ended", "unfetched", "blocked"]
-"""Unfetched work gets further once the `needs` are fetched. Blocked work needs a real write."""
+"""How far a dry run of a function got.
+
+``ended``: it returned or raised. ``unfetched``: it will get further once its reads are fetched. ``blocked``: it needs
+something that a dry run cannot do, such as reading the effect of a write.
+"""
 _UNUSED_KEYS: Final = 2**63 - 2**32
+"""New rows in a dry run get keys above this, which no stored row has."""
 _LONGEST_JOURNAL: Final = 1_000
-"""Longer journals are read one at a time, which bounds the memory."""
+"""Journals with more events are not read ahead. The real transaction reads them one at a time, which bounds memory."""
 
 
 class DryRun(Transaction):
-    """A transaction that only notes what it is asked.
+    """A transaction that records reads and locks, and sends nothing to the server.
+
+    It stops an operation by raising `Unfetched`: with the missing reads as arguments, or without any if the operation
+    is blocked.
 
     Args:
-        states: of the runs that the real transaction has in memory.
-        cached: returns an answer, or None if it would take a round trip.
+        states: the states of the runs that the real transaction has in memory.
+        cached_rows: returns the rows of a read, or None if that would take a round trip.
+        now: the instant of the commit.
+
+    Attributes:
+        needs: the reads that the operations have made or announced.
+        locks: the names of the advisory locks that they have asked for.
     """
 
     is_dry = True
 
-    def __init__(self, states: Cache, cached: Callable[[Need], list[tuple[Any, ...]] | None], now: int) -> None:
+    def __init__(self, states: Cache, cached_rows: Callable[[Need], list[tuple[Any, ...]] | None], now: int) -> None:
         super().__init__(states, now)
-        self._cached = cached
+        self._cached = cached_rows
         self._writes = WriteLog()
         self._last_key = _UNUSED_KEYS
         self.needs: list[Need] = []
         self.locks: set[str] = set()
 
     def outcome_of(self, work: Callable[[Transaction], object]) -> Outcome:
-        """Do some work as far as that is possible."""
+        """Call `work` with this transaction, and return how far it got. Later calls see its changes if it returned."""
         try:
             work(self)
         except Unfetched as unfetched:
             self.drop()
             return "unfetched" if unfetched.args else "blocked"
-        except Exception:  # noqa: BLE001 - the real run meets the same error, and reports it
+        except Exception:  # noqa: BLE001 - the real execution meets the same error, and reports it
             self.drop()
         self.keep()
         return "ended"
 
     def for_each(self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
+        """Call `function` for every item, even after one has stopped, so that the reads of all items are collected."""
         results, unfetched = list[R](), list[Need]()
         for item in items:
             try:
@@ -66,6 +82,7 @@ class DryRun(Transaction):
         return results
 
     def iter_rows(self, query: str, *arguments: object) -> Iterator[tuple[Any, ...]]:
+        """Record a read and return its cached rows. Stop the operation if they are missing or would be stale."""
         need = query, arguments
         if not only_reads(query) or self._writes.affects(need):
             raise Unfetched()
@@ -78,7 +95,11 @@ class DryRun(Transaction):
         self.needs.append((query, arguments))
 
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
-        return [row for rows in self.for_each(lambda _, one: self.rows(query, *one), list(arguments)) for row in rows]
+        return [
+            row
+            for rows in self.for_each(lambda _, query_arguments: self.rows(query, *query_arguments), list(arguments))
+            for row in rows
+        ]
 
     def _stored_journal(self, key: int, first: int) -> list[Event]:
         if self.state(key).length > _LONGEST_JOURNAL:
@@ -86,6 +107,7 @@ class DryRun(Transaction):
         return super()._stored_journal(key, first)
 
     def change_many(self, query: str, rows: Iterable[Sequence[object]]) -> None:
+        """Record a write, so that a later read that it affects counts as blocked."""
         self._writes.add(query, list(rows))
 
     def lock(self, *names: str) -> None:
@@ -99,6 +121,7 @@ class DryRun(Transaction):
         return self._last_key
 
     def _stop(self, *_: Any, **__: Any) -> NoReturn:
+        """Stop the operation as blocked. This stands in for every method that needs the server."""
         raise Unfetched()
 
     next_request_key = next_message_key = next_run_key

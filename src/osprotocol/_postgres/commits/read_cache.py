@@ -1,4 +1,10 @@
-"""The answers that a transaction has read ahead, and which of them its own writes have made stale."""
+"""Caches the rows that a transaction has read ahead, and tracks which of them its own writes have made stale.
+
+A transaction fetches many reads in one round trip before its operations need them. Each read is a `Need`: the name of a
+query with its arguments. An operation must still see what earlier operations wrote, so a write invalidates the cached
+reads of the tables that it changes. The tables are found by regular expressions on the SQL. Invalidating too much only
+costs a round trip, but invalidating too little gives an operation stale rows.
+"""
 
 from __future__ import annotations
 
@@ -13,12 +19,16 @@ from osprotocol._postgres.reads.batches import rows_by_need
 from osprotocol._store.reader import Need
 
 LOAD: Final = "load_run"
-"""Event numbers reveal a conflict only if all that was read about a run is as new as its state. So a load makes the
-earlier answers about its run stale, as a write does."""
+"""The query that loads the state of a run. Like a write, it makes earlier reads with the run's key stale.
+
+Event numbers reveal a conflict only if everything that was read about a run is at least as new as its state.
+"""
+# These stand in place of an argument's index: a write makes all reads of a query stale, or none.
 _ALL, _NONE = -1, -2
 _OF_A_TOPIC = ("sent_message", "next_message", "count_unread", "oldest_message", "runs_of_key", "taken_at")
+"""Queries that read messages, and whose results do not change when a message gets its answer."""
 _NARROWED: Final[dict[str, dict[str, int]]] = {
-    # The last two are hints, for which the answer from before this transaction's messages is as good.
+    # The last two reads are only hints, for which a result from before this transaction's messages is good enough.
     "add_message": {
         "sent_message": 2,
         "sent_call": 2,
@@ -47,10 +57,14 @@ _NARROWED: Final[dict[str, dict[str, int]]] = {
     "put_joined_key": {"load_run_by_key": 1, "find_joined_key": 1},
     **{name: {"find_schedule": 0} for name in ("put_schedule", "delete_schedule")},
 }
-"""A write makes every read of its table stale, except as listed here: not at all, or only if the write's argument at
-this position is among the read's arguments."""
+"""Exceptions to the rule that a write makes every read of its tables stale, by write query and then by read query.
+
+`_NONE` means that the write never affects the read. An index means that it does so only if the write's argument at that
+index is among the read's arguments. For example, ``"add_value": {"find_value": 0}`` says that storing a value
+invalidates only the lookup of the same digest.
+"""
 TRIGGERED: Final = {"runs": {"ended_runs", "labels", "kept_parts", "logs"}, "requests": {"inboxes"}}
-"""The tables that triggers and foreign keys change with another."""
+"""For each table, the other tables that triggers and foreign keys change along with it."""
 _READS = re.compile(r"\b(?:FROM|JOIN) (\w+)")
 _WRITES = re.compile(r"\b(?:INSERT INTO|DELETE FROM|UPDATE) ([a-z_]+)")
 _EFFECTS = re.compile(r"\b(?:INSERT|UPDATE|DELETE|SHARE|nextval|set_config)\b")
@@ -58,40 +72,53 @@ _EFFECTS = re.compile(r"\b(?:INSERT|UPDATE|DELETE|SHARE|nextval|set_config)\b")
 
 @cache
 def only_reads(query: str) -> bool:
-    """Return whether a query is named, and neither writes nor locks."""
+    """Return whether `query` is the name of a query that neither writes nor locks, so that its rows may be cached."""
     return query in QUERIES and not _EFFECTS.search(QUERIES[query])
 
 
 @cache
-def _overlap(write: str, read: str) -> int:
-    if write == LOAD:
+def _overlap(write_query: str, read_query: str) -> int:
+    """Return which reads of a query a write makes stale: `_ALL`, `_NONE`, or an index as in `_NARROWED`."""
+    if write_query == LOAD:
         return 0
-    tables = {one for table in _WRITES.findall(QUERIES.get(write, write)) for one in (table, *TRIGGERED.get(table, ()))}
-    return _NONE if tables.isdisjoint(_READS.findall(QUERIES[read])) else _NARROWED.get(write, {}).get(read, _ALL)
+    tables = {
+        affected_table
+        for table in _WRITES.findall(QUERIES.get(write_query, write_query))
+        for affected_table in (table, *TRIGGERED.get(table, ()))
+    }
+    return (
+        _NONE
+        if tables.isdisjoint(_READS.findall(QUERIES[read_query]))
+        else _NARROWED.get(write_query, {}).get(read_query, _ALL)
+    )
 
 
 class WriteLog:
-    """Numbers the writes of a transaction, and knows the reads that each one affects."""
+    """Numbers the writes of a transaction, so that it can tell whether a read was affected after a given point.
+
+    Attributes:
+        count: how many writes were recorded, which is also the number of the last.
+    """
 
     def __init__(self) -> None:
         self.count = 0
         self._last_by_query: dict[str, int] = {}
-        self._last_by_argument: dict[tuple[str, int, object], int] = {}  # by query, position and value
+        self._last_by_argument: dict[tuple[str, int, object], int] = {}  # by query, argument index and value
 
     def add(self, query: str, rows: Sequence[Sequence[object]]) -> None:
-        """Note a write for each row of arguments."""
+        """Record that a write query was executed once for each row of arguments."""
         self.count = self._last_by_query[query] = self.count + 1
-        for position in {0} if query == LOAD else {*_NARROWED.get(query, {}).values()} - {_NONE}:
-            self._last_by_argument |= {(query, position, row[position]): self.count for row in rows}
+        for index in {0} if query == LOAD else {*_NARROWED.get(query, {}).values()} - {_NONE}:
+            self._last_by_argument |= {(query, index, row[index]): self.count for row in rows}
 
     def affects(self, need: Need, since: int = 0) -> bool:
-        """Return whether a write after the first `since` may have changed an answer."""
-        read, arguments = need
-        for write, last in self._last_by_query.items():
-            if last <= since or (position := _overlap(write, read)) == _NONE:
+        """Return whether a write with a number above `since` may have changed the result of a read."""
+        read_query, arguments = need
+        for write_query, last_write in self._last_by_query.items():
+            if last_write <= since or (overlap := _overlap(write_query, read_query)) == _NONE:
                 continue
-            if position == _ALL or any(
-                self._last_by_argument.get((write, position, one), 0) > since for one in arguments
+            if overlap == _ALL or any(
+                self._last_by_argument.get((write_query, overlap, argument), 0) > since for argument in arguments
             ):
                 return True
         return False
@@ -105,12 +132,14 @@ class _Answer(NamedTuple):
 
 
 class ReadCache:
-    """Holds the answers of the reads that were named. Any other read goes to the server each time.
+    """Runs the reads of one transaction, and caches those that were announced through `expected` or `fetch`.
+
+    Loads of runs are cached too. Any other read goes to the server each time.
 
     Attributes:
-        expected: the reads that join the next round trip.
+        expected: reads that an operation will probably make. They are fetched with the next round trip.
         misses: how often `rows` had to wait for the server.
-        has_writes: the transaction has executed a query that may write.
+        has_writes: whether the transaction has executed a query that may write.
     """
 
     def __init__(self, connection: Connection) -> None:
@@ -122,20 +151,20 @@ class ReadCache:
         self.has_writes = False
 
     def get(self, need: Need) -> list[tuple[Any, ...]] | None:
-        """Return a cached answer, unless it is stale."""
+        """Return the cached rows of a read; None if they are not cached or are stale."""
         answer = self._answers.get(need)
         return None if answer is None or self._writes.affects(need, answer.writes_before) else list(answer.rows)
 
     def rows(self, need: Need) -> list[tuple[Any, ...]]:
-        """Return the rows of any query."""
-        if (known := self.get(need)) is not None:
-            return known
+        """Return the rows of any query, from the cache or else from the server, along with the `expected` reads."""
+        if (cached := self.get(need)) is not None:
+            return cached
         self.misses += 1
         query, arguments = need
-        is_named = query == LOAD or need in self._answers or need in self.expected
-        if is_named or self.expected:
+        should_cache = query == LOAD or need in self._answers or need in self.expected
+        if should_cache or self.expected:
             rows = list(self.fetch([need])[need])
-            if not is_named:
+            if not should_cache:
                 self._answers.pop(need, None)
         else:
             rows = self._connection.rows(query, arguments)
@@ -144,25 +173,32 @@ class ReadCache:
         return rows
 
     def fetch(self, needs: Iterable[Need]) -> dict[Need, list[tuple[Any, ...]]]:
-        """Read the answers that are not cached in one round trip, and return them. A run comes with its requests."""
-        named, self.expected = dict.fromkeys([*self.expected, *needs]), []
-        runs = [arguments for query, arguments in named if query == LOAD and self.get((query, arguments)) is None]
-        self.note_write(LOAD, runs)
-        missing = [*((LOAD, run) for run in runs), *(("open_requests", (*run, None)) for run in runs)]
-        missing += [need for need in named if self.get(need) is None]
-        found = rows_by_need(self._connection.rows_of_all, missing) if missing else {}
-        for need, rows in found.items():
+        """Fetch those of `needs` and `expected` that are not cached, in one round trip, and return their rows.
+
+        Reads that were cached already are not in the result. Loading a run also fetches its open requests.
+        """
+        wanted, self.expected = dict.fromkeys([*self.expected, *needs]), []
+        loads = [arguments for query, arguments in wanted if query == LOAD and self.get((query, arguments)) is None]
+        # This comes first, so that the reads which the loads make stale are fetched again in the same round trip.
+        self.note_write(LOAD, loads)
+        missing = [
+            *((LOAD, load_arguments) for load_arguments in loads),
+            *(("open_requests", (*load_arguments, None)) for load_arguments in loads),
+        ]
+        missing += [need for need in wanted if self.get(need) is None]
+        fetched = rows_by_need(self._connection.rows_of_all, missing) if missing else {}
+        for need, rows in fetched.items():
             query, _ = need
             if only_reads(query):
                 self._answers[need] = _Answer(self._writes.count, rows)
-        return found
+        return fetched
 
     def note_write(self, query: str, rows: Sequence[Sequence[object]]) -> None:
-        """Distrust the answers that a write affects."""
+        """Record a write with its rows of arguments, which invalidates the cached reads that it affects."""
         self.has_writes |= query != LOAD
         if self._answers and rows:
             self._writes.add(query, rows)
 
     def clear(self) -> None:
-        """Forget all answers: they were read without a lock that is now held, or after writes that are undone."""
+        """Forget all cached rows, because they were read before a lock was taken or after writes that were undone."""
         self._answers.clear()

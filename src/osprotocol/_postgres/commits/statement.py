@@ -1,4 +1,10 @@
-"""`CommitStatement`: all rows of a commit in one, so that a commit is one round trip and one sync."""
+"""Builds the single SQL statement that writes the rows of a commit, so that a commit takes one round trip.
+
+The statement is a ``WITH`` query with one common table expression (CTE) for each kind of row: changed runs, new runs,
+events, requests, logs and replies. ``sql/commit.sql`` has the template of each. The values are sent in binary form, as
+one array for each column, or as plain values if a CTE has only one row. Columns of runs that are rarely used are left
+out when no run in the commit needs them.
+"""
 
 from __future__ import annotations
 
@@ -27,14 +33,14 @@ _SQL = read_queries("_postgres", "commit.sql")
 
 
 class _Numbered(NamedTuple):
-    """An event in its run."""
+    """The columns of ``journal`` that `Event` lacks. Only the type annotations are used."""
 
     run: int
     checksum: int
 
 
 class _Reply(NamedTuple):
-    """A row of ``replies`` as a change leaves it."""
+    """The columns of ``replies``, which remembers the requests with an ``Idempotency-Key``."""
 
     key: str
     digest: str
@@ -49,7 +55,7 @@ _RARE = (
     *("children_moving", "children_waiting", "deaths", "trace_context", "format", "abandoned_step", "retrying"),
     *("children_paused_at", "active_periods", "saga"),
 )
-"""Columns of runs that most commits leave alone. Each column that is sent costs both sides about as much as a row."""
+"""Columns of runs that most commits do not change. Sending a column costs both sides about as much as sending a row."""
 _OPTIONAL = (
     *(column for column in _RARE if getattr(RunState(), column) is None),
     *("parent", "parent_id", "position", "origin", "idempotency_key", "when_full", "queue", "expires_at", "keep_us"),
@@ -63,23 +69,32 @@ _ZERO = (
 """Columns that are 0 in most new runs."""
 _rare_of, _unsent_of = reader_of(_RARE), reader_of(_OPTIONAL + _ZERO)
 _USUAL = _unsent_of(RunState())
+"""The values of the `_OPTIONAL` and `_ZERO` columns in a new run that needs none of them sent."""
 
 
 class _Part:
-    """Rows for one of the queries in ``commit.sql``, and which of their columns hold numbers; the others hold texts.
+    """The description of one CTE: its template and its columns.
+
+    Args:
+        name: the name of the template in ``commit.sql``, and of the CTE.
+        columns: the columns whose values are sent.
+        *row_types: classes whose annotations give the types of the columns.
+        zeros: further columns, which are 0 in all rows and are therefore written into the SQL instead of being sent.
 
     Attributes:
-        zeros: further columns, which are 0 in all rows and so are part of the SQL.
+        are_numbers: for each column, whether it is sent as ``bigint``. The others are sent as ``text``.
+        row_of: returns the values of the columns from a `RunState`.
     """
 
-    def __init__(self, name: str, columns: Sequence[str], *rows: type, zeros: Sequence[str] = ()) -> None:
-        hints = {name: hint for row in rows for name, hint in get_type_hints(row).items()}
+    def __init__(self, name: str, columns: Sequence[str], *row_types: type, zeros: Sequence[str] = ()) -> None:
+        hints = {name: hint for row_type in row_types for name, hint in get_type_hints(row_type).items()}
         self.name, self.columns = name, tuple(columns)
         self.are_numbers = [bool({int, bool} & {hints[column], *get_args(hints[column])}) for column in columns]
         self.zeros = zeros
         self.row_of = reader_of(self.columns)
 
 
+# Updated runs and new ("made") runs each have a full CTE, and a shorter one without the rarely used columns.
 _CHANGED = _Part("changed", (*MUTABLE_COLUMNS, "key"), RunState)
 _CHANGED_AS_USUAL = _Part("changed", [column for column in _CHANGED.columns if column not in _RARE], RunState)
 _MADE = _Part("made", RUN_COLUMNS, RunState)
@@ -95,43 +110,47 @@ _OTHERS = {
 
 
 class CommitStatement:
-    """Collects rows and gives SQL and arguments for all of them.
+    """Collects the rows of a commit, and builds the SQL and the arguments that write them all.
 
     Args:
-        runs: all that the commit has altered.
+        runs: the runs that the transaction has changed or created.
     """
 
     def __init__(self, runs: Iterable[DirtyRun]) -> None:
         self._parts: list[tuple[_Part, bool]] = []  # each with whether it has only one row
         self._arguments: list[Any] = []
-        made: list[RunState] = []
-        changed: list[RunState] = []
-        self._still: list[int] = []  # they get events, although their rows stay as they are
-        are_usual = True
+        new_states: list[RunState] = []
+        changed_states: list[RunState] = []
+        self._still: list[int] = []  # keys of runs that get events while their rows stay unchanged
+        can_omit_rare = True
         for run in runs:
             if run.is_new:
-                made.append(run.state)
+                new_states.append(run.state)
             elif not run.events and run.before == run.state.but(updated_at=run.before and run.before.updated_at):
-                continue  # without an event to collide, it would undo what another process commits meanwhile
+                # Nothing has changed. Without an event to conflict on, writing the row could undo what another process
+                # commits in the meantime.
+                continue
             elif not run.is_rewritten:
                 self._still.append(run.state.key)
             elif run.before is None or _rare_of(run.state) != _rare_of(run.before):
-                changed.append(run.state)
-                are_usual = False
+                changed_states.append(run.state)
+                can_omit_rare = False
             else:
-                changed.append(run.state)
-        self._known = len(changed) + len(self._still)
-        if changed:
-            changed.sort(key=attrgetter("key"))
-            self._add_runs(_CHANGED_AS_USUAL if are_usual else _CHANGED, changed)
-        if made:
-            self._add_runs(_MADE_AS_USUAL if set(map(_unsent_of, made)) <= {_USUAL} else _MADE, made)
+                changed_states.append(run.state)
+        # The statement fails if it finds fewer existing runs than this, because one of them was deleted.
+        self._known = len(changed_states) + len(self._still)
+        if changed_states:
+            # All processes lock rows in the order of their keys, which prevents deadlocks.
+            changed_states.sort(key=attrgetter("key"))
+            self._add_runs(_CHANGED_AS_USUAL if can_omit_rare else _CHANGED, changed_states)
+        if new_states:
+            self._add_runs(_MADE_AS_USUAL if set(map(_unsent_of, new_states)) <= {_USUAL} else _MADE, new_states)
 
     def _add_runs(self, part: _Part, runs: list[RunState]) -> None:
         self._add(part, list(map(part.row_of, runs)))
 
     def add(self, name: str, rows: Sequence[Sequence[Any]]) -> None:
-        """Rows of ``events``, ``requests``, ``logs`` or ``replies``."""
+        """Add the rows of ``events``, ``requests``, ``logs`` or ``replies``. Call this at most once for each name."""
         self._add(_OTHERS[name], rows)
 
     def _add(self, part: _Part, rows: Sequence[Sequence[Any]]) -> None:
@@ -140,70 +159,89 @@ class CommitStatement:
             self._arguments += cells(rows[0], part.are_numbers)
         elif rows:
             self._parts.append((part, False))
-            kinds = zip(zip(*rows, strict=True), part.are_numbers, strict=True)
-            self._arguments += [numbers(column) if is_number else texts(column) for column, is_number in kinds]
+            typed_columns = zip(zip(*rows, strict=True), part.are_numbers, strict=True)
+            self._arguments += [numbers(column) if is_number else texts(column) for column, is_number in typed_columns]
 
     @property
     def is_empty(self) -> bool:
-        """Nothing was added."""
+        """Whether the statement has no rows to write."""
         return not self._parts
 
-    def finished(self, schema: str, unless: tuple[str, ...] | None, *, is_synced: bool) -> SqlStatement:
-        """The statement, which returns no row if it has written nothing.
+    def finished(self, schema: str, guard: tuple[str, ...] | None, *, is_synced: bool) -> SqlStatement:
+        """Return the complete statement. It returns one row if it has written, and none if its guard prevented that.
 
         Args:
-            schema: where the tables are.
-            unless: a query and its arguments. If that finds a row, nothing is written.
-            is_synced: whether the commit waits until it is on the disk.
+            schema: the schema of the tables.
+            guard: the name of a query followed by its arguments. If that query finds a row, nothing is written.
+            is_synced: whether the commit waits until it is on disk.
         """
-        query: str | None = None
-        first: list[bytes] = []
-        if unless:
-            query, *arguments = unless
-            first = [argument.encode() for argument in arguments]
-        sql = _sql_of(tuple(self._parts), schema, query, is_synced, bool(self._still))
-        still = [numbers(self._still)] if self._still else []
-        return SqlStatement(sql, Binary([*first, *self._arguments, *cells([self._known], [True]), *still]))
+        guard_query: str | None = None
+        guard_arguments: list[bytes] = []
+        if guard:
+            guard_query, *arguments = guard
+            guard_arguments = [argument.encode() for argument in arguments]
+        sql = _sql_of(tuple(self._parts), schema, guard_query, is_synced, bool(self._still))
+        journal_only_keys = [numbers(self._still)] if self._still else []
+        # The arguments must be in the order in which `_sql_of` numbers the placeholders.
+        return SqlStatement(
+            sql, Binary([*guard_arguments, *self._arguments, *cells([self._known], [True]), *journal_only_keys])
+        )
 
 
 @cache
 def _sql_of(
-    chosen: tuple[tuple[_Part, bool], ...], schema: str, unless: str | None, is_synced: bool, has_still: bool
+    parts_to_write: tuple[tuple[_Part, bool], ...],
+    schema: str,
+    guard_query: str | None,
+    is_synced: bool,
+    has_journal_only_runs: bool,
 ) -> str:
-    parts, used, condition = [], 0, ""
-    if unless is not None:
-        query = QUERIES[unless]
-        used = query.count("?")
-        for number in range(1, used + 1):
+    """Return the SQL for a combination of CTEs, each given with whether it has only one row.
+
+    The placeholders are, in order: the guard's arguments, the columns of each CTE, the number of existing runs that the
+    statement must find, and the keys of the runs that only get events.
+    """
+    ctes, placeholder_count, condition = [], 0, ""
+    if guard_query is not None:
+        query = QUERIES[guard_query]
+        placeholder_count = query.count("?")
+        for number in range(1, placeholder_count + 1):
             query = query.replace("?", f"${number}::text", 1)
-        parts.append(f"obstacles AS MATERIALIZED ({query})")
+        ctes.append(f"obstacles AS MATERIALIZED ({query})")
         condition = " WHERE NOT EXISTS (SELECT FROM obstacles)"
-    for part, is_single in chosen:
-        name, columns, kinds = part.name, (*part.columns, *part.zeros), enumerate(part.are_numbers, used + 1)
-        # `unnest` is not in FROM, where the server would first copy each array into a table.
-        form = "${}::{}" if is_single else "unnest(${}::{}[])"
-        values = [form.format(number, "bigint" if is_number else "text") for number, is_number in kinds]
+    for part, is_single in parts_to_write:
+        name, columns, numbered_columns = (
+            part.name,
+            (*part.columns, *part.zeros),
+            enumerate(part.are_numbers, placeholder_count + 1),
+        )
+        # `unnest` is in the select list, because in FROM the server would first copy each array into a table.
+        template = "${}::{}" if is_single else "unnest(${}::{}[])"
+        values = [template.format(number, "bigint" if is_number else "text") for number, is_number in numbered_columns]
         values += ["0::bigint"] * len(part.zeros)
-        marks = {
+        replacements = {
             "{rows}": f"(SELECT {', '.join(values)}{condition}) AS d ({', '.join(columns)})",
             "{columns}": ", ".join(columns),
             "{schema}": f'"{schema}"',
             "{runs_taken}": ", ".join(f"{column} = d.{column}" for column in columns if column != "key"),
             "{requests_taken}": ", ".join(f"{column} = excluded.{column}" for column in REQUEST_COLUMNS[1:]),
         }
-        parts.append(f"{name} AS ({_filled(name, marks)})")
-        used += len(part.columns)
-    first_part, _ = chosen[0]
+        ctes.append(f"{name} AS ({_filled(name, replacements)})")
+        placeholder_count += len(part.columns)
+    # The final SELECT counts the runs that still exist, and divides by zero if any is missing. The CTE of the changed
+    # runs comes first if there is one.
+    first_part, _ = parts_to_write[0]
     changed = "(SELECT count(*) FROM changed)" if first_part.name == "changed" else "0"
-    still = _filled("count_still", {"{keys}": f"${used + 2}"}) if has_still else "0"
-    only_if = {"{changed}": changed, "{still}": still, "{meant}": f"${used + 1}"}
-    durable = "" if is_synced else ", set_config('synchronous_commit', 'off', true)"
-    sql = f"WITH {', '.join(parts)} {_filled('only_if_all_are_there', only_if)}{durable}{condition}"
+    journal_only = _filled("count_still", {"{keys}": f"${placeholder_count + 2}"}) if has_journal_only_runs else "0"
+    count_check = {"{changed}": changed, "{still}": journal_only, "{meant}": f"${placeholder_count + 1}"}
+    sync_setting = "" if is_synced else ", set_config('synchronous_commit', 'off', true)"
+    sql = f"WITH {', '.join(ctes)} {_filled('only_if_all_are_there', count_check)}{sync_setting}{condition}"
     return with_schema(sql, schema)
 
 
-def _filled(name: str, marks: dict[str, str]) -> str:
+def _filled(name: str, replacements: dict[str, str]) -> str:
+    """Return a template of ``commit.sql`` with its placeholders, such as ``{rows}``, replaced."""
     text = _SQL[name]
-    for mark, words in marks.items():
-        text = text.replace(mark, words)
+    for placeholder, replacement in replacements.items():
+        text = text.replace(placeholder, replacement)
     return text

@@ -1,4 +1,11 @@
-"""`PostgresTransaction`: reads on demand, and writes everything in one statement."""
+"""The transaction in which a batch of operations is decided and written to PostgreSQL.
+
+The base class `Transaction` decides commands and collects their changes in memory, and this subclass does the reads and
+writes. Most reads take no locks: if another process changes a run first, the new event numbers conflict, and `store.py`
+runs the batch again in a new transaction. Most of the code here saves round trips, in three ways. Writes are deferred
+until the next read or the commit. Reads are discovered by dry runs and fetched together. And a read whose result is
+almost certain is replaced by an assumption, which a guard query in the commit statement verifies.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +38,7 @@ from osprotocol.errors import StoreError
 
 T = TypeVar("T")
 R = TypeVar("R")
-"""The `sequence` of an operation, and its function."""
+# The most rounds of dry runs in one read-ahead, and the most passes over the operations of one batch.
 _MOST_DRY_RUNS, _MOST_PASSES = 32, 16
 _LOCK = "SELECT pg_advisory_xact_lock(hashtext(name)) FROM unnest($1::text[]) AS name"
 _LOCK_OR_GIVE_WAY = """
@@ -39,10 +46,15 @@ SELECT set_config('lock_timeout', '10ms', true), pg_advisory_xact_lock(hashtext(
   set_config('lock_timeout', usual, true)
 FROM (SELECT current_setting('lock_timeout') AS usual OFFSET 0) AS setting, unnest($1::text[]) AS name
 """
+"""Like `_LOCK`, but fails with a lock timeout after 10 ms. The usual timeout is restored after each lock."""
+# The names of two advisory locks with special rules; see `PostgresTransaction.lock`.
 _TURN, _AUDIT = "turn", "audit"
 _WORKER_QUERIES = {"describe_worker", "stop_worker", "end_worker", "put_pauses"}
+"""The writes after which other workers must read the workers and the pauses again."""
 _TOMBSTONE_KEPT_US = 86_400_000_000
+"""How long the event that records a deletion of runs stays in the journal: one day."""
 _CLAIM_QUERIES = ("ready_runs", "ready_children", "ready_in_turn")
+"""The queries that search for ready runs and lock their rows."""
 
 
 class OutdatedError(Exception):
@@ -54,21 +66,29 @@ class WrongAssumptionError(Exception):
 
 
 class _Work(NamedTuple):
-    """A function that has yet to run, and whose reads a dry run may find."""
+    """A function that has yet to run, and whose reads a dry run may discover.
 
-    sequence: object  # as `Operation.sequence`
+    Attributes:
+        sequence: as `Operation.sequence`. Functions with the same sequence build on each other, and must run in order.
+        function: does the work in the transaction that it is given.
+    """
+
+    sequence: object
     function: Callable[[Transaction], object]
 
 
 class TrackedCache:
-    """The cached states of the runs that this process owns. Tracks which of them were read."""
+    """The cached states of the runs that this process owns, with a record of which ones a transaction has used.
+
+    A cached state may be stale, so `PostgresTransaction.check_unchanged` verifies those whose keys are in `used`.
+    """
 
     def __init__(self, states: OwnedRuns) -> None:
         self.states = states
         self.used: set[int] = set()
 
     def get(self, key: int) -> RunState | None:
-        """Return the run with that key, if this process owns it."""
+        """Return the cached state of a run and record its use; None if the run is not cached."""
         state = self.states.get(key)
         if state is not None:
             self.used.add(key)
@@ -76,20 +96,23 @@ class TrackedCache:
 
 
 class PostgresTransaction(Transaction):
-    """Decides on states that may be slightly stale. A faster writer takes the next event numbers, which conflicts.
+    """One try at a batch. It decides on states that may be slightly stale, and relies on conflicts to detect that.
+
+    The store calls `run_all`, `check_unchanged` and `write`, and then commits with `last_statement`.
 
     Args:
-        connection: of the writer.
-        schema: where the tables are.
-        keys: for new rows.
-        owned: the runs that this process owns.
+        connection: a write connection.
+        schema: the schema of the tables.
+        keys: generates the keys of new runs and requests.
+        owned: the cached states of the runs that this process owns.
         now: the instant of the commit.
 
     Attributes:
-        takes_turn: see `lock`.
-        may_give_way: it has asked for a lock with a short timeout.
-        had_rare_keys: `rare_keys` found some when this process last read them.
-        predicted: the key of the run of `assume_ready`.
+        takes_turn: set by the store after a recent lock timeout. The transaction then takes the turn lock; see `lock`.
+        may_give_way: whether the transaction has asked for a lock with the short timeout.
+        may_assume: set by the store if assumptions may replace reads.
+        had_rare_keys: whether `rare_keys` found any keys when this process last ran its query.
+        predicted: the key of the run that `assume_ready` has accepted; None if there is none.
     """
 
     takes_turn = may_give_way = had_rare_keys = False
@@ -104,91 +127,113 @@ class PostgresTransaction(Transaction):
         self.connection = connection
         self._schema = schema
         self._keys = keys
+        # The journals that a search for ready runs has already read, by run key.
         self._journals: dict[int, list[Event]] = {}
+        # The keys of the ready runs whose rows such a search has locked.
         self._locked: list[int] = []
         self._held_times: list[tuple[Any, ...]] = []  # the rows of ``hold_runs``: ready_at and due_at
         self.may_assume = False
+        # The guard of an assumption: a query's name and arguments. If it finds a row, the commit writes nothing.
         self._unless: tuple[str, ...] | None = None
+        # The names of the write queries that were executed.
         self._changes: set[str] = set()
         self._has_changed_rows = False
         self._locks: set[str] = set()
         self._reads = ReadCache(connection)
+        # The keys of the runs whose rows the query ``hold_run`` has locked.
         self._held: set[object] = set()
         self._message_keys: list[int] = []
         self._operations = 1
         self._last_audit: ChainLink | None = None
 
     def run_all(self, operations: list[Operation]) -> None:
-        """Run the operations of a batch, each sequence in its order."""
+        """Run the operations of a batch. Those with the same `Operation.sequence` keep their order."""
         self._operations, pending, passes = len(operations), operations, 1
         while pending := self._run_pass(pending, may_postpone=passes < _MOST_PASSES):
             passes += 1
         self.run_grouped(operations)
 
     def _run_pass(self, operations: list[Operation], *, may_postpone: bool) -> list[Operation]:
-        """Run operations. If one has to wait for the server, read ahead for those that follow.
+        """Run operations, and read ahead for the remaining ones when one has to wait for the server.
 
-        Returns those for the next pass: they read what their sequence writes in this one, so that cannot be read ahead.
+        Returns the operations that are postponed to the next pass. Each of those reads what an earlier operation of its
+        sequence writes in this pass, or follows one that does. In the next pass, their reads can be fetched together.
         """
         reads, waits = self._reads, 0
-        dependent, held, postponed = set[object](), set[object](), list[Operation]()
-        for number, operation in enumerate(operations):
-            if postponed and operation.sequence is None:  # it may rely on all that was queued before it
-                return postponed + operations[number:]
-            if dependent and may_postpone and (operation.run in dependent or operation.sequence in held):
-                held.add(operation.sequence)
+        dependent_functions, postponed_sequences, postponed = set[object](), set[object](), list[Operation]()
+        for index, operation in enumerate(operations):
+            # An operation without a sequence may depend on any earlier one, so it must not overtake a postponed one.
+            if postponed and operation.sequence is None:
+                return postponed + operations[index:]
+            if (
+                dependent_functions
+                and may_postpone
+                and (operation.run in dependent_functions or operation.sequence in postponed_sequences)
+            ):
+                postponed_sequences.add(operation.sequence)
                 postponed.append(operation)
                 continue
-            misses = reads.misses
+            misses_before = reads.misses
             self.run(operation)
             reads.expected = []
-            if reads.misses > misses and operation.sequence is not None and (waits := waits + 1).bit_count() == 1:
-                rest = (
-                    one for one in operations[number + 1 :] if one.sequence is not None and one.sequence not in held
+            # Reading ahead may not help, so it is done only when the number of waits is a power of two.
+            if (
+                reads.misses > misses_before
+                and operation.sequence is not None
+                and (waits := waits + 1).bit_count() == 1
+            ):
+                remaining = (
+                    later
+                    for later in operations[index + 1 :]
+                    if later.sequence is not None and later.sequence not in postponed_sequences
                 )
-                dependent |= self._read_ahead([_Work(later.sequence, later.run) for later in rest])
+                dependent_functions |= self._read_ahead([_Work(later.sequence, later.run) for later in remaining])
         return postponed
 
     def for_each(self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
+        """Call `function` for each item. After the 1st, 2nd, 4th, ... wait for the server, read ahead for the rest."""
+
         def call(item: T, transaction: Transaction) -> R:
             return function(transaction, item)
 
         results, waits = list[R](), 0
         for done, item in enumerate(items, 1):
-            misses = self._reads.misses
+            misses_before = self._reads.misses
             results.append(function(self, item))
-            if self._reads.misses > misses and (waits := waits + 1).bit_count() == 1:
+            if self._reads.misses > misses_before and (waits := waits + 1).bit_count() == 1:
                 self._read_ahead([_Work(number, partial(call, later)) for number, later in enumerate(items[done:])])
         return results
 
     def _read_ahead(self, works: list[_Work]) -> set[object]:
-        """Lock and fetch what dry runs ask for. It may not help, so callers do it after 1, 2, 4, … waits.
+        """Do dry runs of `works`, take the locks and fetch the reads that they ask for, and repeat while that helps.
 
-        Returns the functions that cannot continue before the earlier ones of their sequence have written.
+        Returns the functions that cannot continue until the earlier ones of their sequence have really written.
         """
         needs, dependent = dict[Need, None](), set[object]()
         for _ in range(_MOST_DRY_RUNS):
+            # A single function has nothing to share its round trips with.
             if len(works) < 2:
                 break
-            dry = DryRun(self, self._reads.get, self.now)
-            dry.replies_since = self.replies_since
-            outcomes = defaultdict[object, set[Outcome]](set)
+            dry_run = DryRun(self, self._reads.get, self.now)
+            dry_run.replies_since = self.replies_since
+            outcomes_by_sequence = defaultdict[object, set[Outcome]](set)
             for sequence, function in works:
-                if "blocked" not in (earlier := outcomes[sequence]):
-                    if (outcome := dry.outcome_of(function)) == "blocked" and earlier:
+                # Once a function is blocked, the later ones of its sequence are skipped.
+                if "blocked" not in (earlier_outcomes := outcomes_by_sequence[sequence]):
+                    if (outcome := dry_run.outcome_of(function)) == "blocked" and earlier_outcomes:
                         dependent.add(function)
-                    earlier.add(outcome)
-            needs |= dict.fromkeys(dry.needs)
-            self.lock(*sorted(dry.locks))
+                    earlier_outcomes.add(outcome)
+            needs |= dict.fromkeys(dry_run.needs)
+            self.lock(*sorted(dry_run.locks))
             try:
                 self._reads.fetch(needs)
             except UnicodeEncodeError:
-                break  # nothing was sent, and the real run rejects only the operation with that text
-            works = [work for work in works if "unfetched" in outcomes[work.sequence]]
+                break  # Nothing was sent, and the real execution rejects only the operation with the invalid text.
+            works = [work for work in works if "unfetched" in outcomes_by_sequence[work.sequence]]
         return dependent
 
     def get(self, key: int) -> RunState | None:
-        """Return the state of a run if it is in memory."""
+        """Return the state of a run if it is in memory, or else None. Dry runs use this as their `Cache`."""
         return self._runs[key].state if key in self._runs else self.known.states.get(key) or self._loaded.get(key)
 
     # ------------------------------------------------------------------ reading
@@ -198,19 +243,23 @@ class PostgresTransaction(Transaction):
         return iter(self.rows(query, *arguments))
 
     def rows(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
-        """Return the rows of a named query. Ready runs stay locked until the transaction ends."""
+        """Return the rows of a named query. Queries that lock rows begin the transaction, so that their locks last.
+
+        A search for ready runs also reads the states and short journals of the runs that it locks, in the same round
+        trip, because the worker is about to claim them.
+        """
         if query == "hold_runs":
             self.connection.begin()
             times = self.connection.rows(query, arguments)
             self._held_times += times
             return times
         if query == "due_runs":
-            self.connection.begin()  # it locks them too
+            self.connection.begin()  # This query locks rows too.
         if query not in _CLAIM_QUERIES:
             return self._reads.rows((query, arguments))
         connection = self.connection
         connection.begin()
-        found, runs, events = connection.execute_all(
+        search, runs, events = connection.execute_all(
             connection.call(query, *arguments),
             connection.call("locked_states"),
             connection.call("locked_journals", SHORT_JOURNAL_EVENTS),
@@ -220,25 +269,35 @@ class PostgresTransaction(Transaction):
         self._reads.note_write(LOAD, [*zip(states)])
         self._locked += states
         self._journals |= {key: [] for key, state in states.items() if state.length <= SHORT_JOURNAL_EVENTS}
-        for run, *columns, stored in events.rows:
+        for run_key, *columns, stored_checksum in events.rows:
             event = event_of_row(columns)
             # An event with a wrong checksum is left out, so that the run is reported as damaged.
-            if run in self._journals and checksum(run, columns) == stored:
-                self._journals[run].append(event)
-        return found.rows
+            if run_key in self._journals and checksum(run_key, columns) == stored_checksum:
+                self._journals[run_key].append(event)
+        return search.rows
 
     def expect(self, query: str, *arguments: object) -> None:
         self._reads.expected.append((query, arguments))
 
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
-        missing = [(query, one) for one in dict.fromkeys(arguments) if self._reads.get((query, one)) is None]
+        missing = [
+            (query, query_arguments)
+            for query_arguments in dict.fromkeys(arguments)
+            if self._reads.get((query, query_arguments)) is None
+        ]
+        # Fetching a single read ahead would save no round trip.
         if len(missing) < 2:
             return []
-        found = self._reads.fetch(missing)
-        return [row for need in missing for row in found[need]]
+        fetched = self._reads.fetch(missing)
+        return [row for need in missing for row in fetched[need]]
 
     def rare_keys(self, query: str, argument: str) -> list[int]:
-        """Assume no keys if all writes are one statement, which runs the query and writes nothing if it has rows."""
+        """Return the keys that a query finds, or assume without a round trip that it finds none, as is usual.
+
+        The query then becomes the guard of the commit statement. If it does find rows, the batch is decided again.
+        """
+        # A wrong assumption is likely after recent keys, and it is costly if the transaction has done other work on the
+        # server, such as a search for ready runs.
         may_repeat_search = self.had_rare_keys and self.connection.in_transaction
         if not may_repeat_search and self._assume_no_rows(query, argument):
             return []
@@ -248,33 +307,39 @@ class PostgresTransaction(Transaction):
 
     def _assume_no_rows(self, query: str, *arguments: str) -> bool:
         """Let the commit write nothing if a query has rows. Return False if it cannot be made conditional."""
-        is_single = not (self._reads.has_writes or self._has_large or self._audit)
-        if not self.may_assume or not is_single or self._unless is not None:
+        is_single_statement = not (self._reads.has_writes or self._has_large or self._audit)
+        if not self.may_assume or not is_single_statement or self._unless is not None:
             return False
         self._unless = query, *arguments
         return True
 
     def assume_ready(self, predicted: RunState) -> bool:
         if self._operations > 1 or self.connection.in_transaction or self.get(predicted.key) is not None:
-            return False  # other operations must not see the prediction, nor be repeated for it
+            return False  # Other operations must not see the prediction, nor be repeated if it is wrong.
         if not self._assume_no_rows(*check_of(predicted, self.now)):
             return False
         key = self.predicted = predicted.key
         self._loaded[key] = predicted
-        self._journals[key] = [Event(1, self.now, "run.started")]  # until `identify_predicted` has the real one
+        # This is a placeholder until `identify_predicted` gets the real event.
+        self._journals[key] = [Event(1, self.now, "run.started")]
         return True
 
-    def commit_predicted(self, last: SqlStatement) -> Result:
-        """Commit the claim of the predicted run, and read the rest of that run in the same round trip."""
-        written, identity = self.connection.execute_all(last, self.connection.call("identity_of_run", self.predicted))
-        if written.rows:
+    def commit_predicted(self, statement: SqlStatement) -> Result:
+        """Commit the claim of the predicted run, and read the rest of that run in the same round trip.
+
+        Returns the result of `statement`, which has no rows if the prediction was wrong.
+        """
+        result, identity = self.connection.execute_all(
+            statement, self.connection.call("identity_of_run", self.predicted)
+        )
+        if result.rows:
             self.identify_predicted(identity.rows)
-        return written
+        return result
 
     def identify_predicted(self, rows: list[tuple[Any, ...]]) -> None:
         """Complete the predicted run, once its claim is committed, from the rows of ``identity_of_run``."""
         if not rows:
-            raise OutdatedError()  # it was deleted since
+            raise OutdatedError()  # The run was deleted after the claim.
         [(key, run)] = self._runs.items()
         identity, journal = read_identity(key, rows[0])
         run.before = self._loaded[key] = self._loaded[key].but(**identity)
@@ -283,31 +348,39 @@ class PostgresTransaction(Transaction):
 
     @property
     def last_found(self) -> RunState | None:
-        """The last of the ready runs that a search has found, as it was then."""
+        """The last ready run that a search has found, in its state before the claim; None if none was found."""
         return self._loaded[self._locked[-1]] if self._locked else None
 
     def _stored_journal(self, key: int, first: int) -> list[Event]:
         events = self._journals.get(key)
         if events is None:
             events = super()._stored_journal(key, first)
-        altered = self._runs.get(key)
-        last = altered.events[0].number - 1 if altered is not None and altered.events else self.state(key).event
-        if events and events[-1].number > last:
+        dirty_run = self._runs.get(key)
+        last_stored_event = (
+            dirty_run.events[0].number - 1 if dirty_run is not None and dirty_run.events else self.state(key).event
+        )
+        # The journal is newer than the state, so another process has changed the run.
+        if events and events[-1].number > last_stored_event:
             raise OutdatedError()
         return events
 
     # ------------------------------------------------------------------ writing
 
     def change_many(self, query: str, rows: Iterable[Sequence[object]]) -> None:
+        """Queue a write for each row of arguments. They are sent with the next read or the commit."""
         if batch := list(rows):
             self.connection.defer(*self._calls(query, batch))
 
     def try_each(self, query: str, rows: Sequence[Sequence[object]]) -> list[bool]:
-        changed = [one.changed > 0 for one in self.connection.execute_all(*self._calls(query, rows))] if rows else []
+        changed = (
+            [result.changed > 0 for result in self.connection.execute_all(*self._calls(query, rows))] if rows else []
+        )
         self._has_changed_rows |= any(changed)
         return changed
 
     def _calls(self, query: str, rows: Sequence[Sequence[object]]) -> list[SqlStatement]:
+        """Begin the transaction, record a write, and return its statement for each row of arguments."""
+        # Before the first large value, switch to a faster compression method if the server has it.
         if query == "add_value" and query not in self._changes:
             self.connection.defer(self.connection.call("prefer_lz4"))
         self._changes.add(query)
@@ -318,22 +391,27 @@ class PostgresTransaction(Transaction):
         return [self.connection.call(query, *row) for row in rows]
 
     def lock(self, *names: str) -> None:
-        """Take named locks without a deadlock, which would stop both processes for a second.
+        """Take named advisory locks until the transaction ends, without risking a deadlock.
 
-        A batch locks in the order of its operations. So only one transaction at a time, which `takes_turn`, may wait
-        for a lock while it holds another. Any other gives way, and is repeated. The audit log is always locked last.
+        A batch takes locks in the order of its operations, so two batches could deadlock, which would stall both
+        processes for a second. A transaction that already holds a lock therefore waits only 10 ms for another, and
+        otherwise fails and is repeated. For a while after such a failure, the store sets `takes_turn`: transactions
+        then take the turn lock first, and may wait without limit, because only one of them holds it at a time. Waiting
+        for the lock of the audit log is always safe, because it is taken last.
         """
-        new = [name for name in names if name not in self._locks]
-        if not new:
+        new_names = [name for name in names if name not in self._locks]
+        if not new_names:
             return
-        if self.takes_turn and not self._locks and new != [_AUDIT]:
-            new.insert(0, _TURN)
-        self._locks.update(new)
+        if self.takes_turn and not self._locks and new_names != [_AUDIT]:
+            new_names.insert(0, _TURN)
+        self._locks.update(new_names)
+        # What was read before the lock may have been changed by its previous holder. Reserved message keys may be lower
+        # than those that the holder has used.
         self._reads.clear()
         self._message_keys = []
-        may_wait = self.takes_turn or len(self._locks) == 1 or new == [_AUDIT]
+        may_wait = self.takes_turn or len(self._locks) == 1 or new_names == [_AUDIT]
         self.may_give_way |= not may_wait
-        qualified = texts([f"osprotocol {self._schema} {name}" for name in new])
+        qualified = texts([f"osprotocol {self._schema} {name}" for name in new_names])
         self.connection.defer(SqlStatement(_LOCK if may_wait else _LOCK_OR_GIVE_WAY, (qualified,)))
 
     @contextmanager
@@ -343,45 +421,52 @@ class PostgresTransaction(Transaction):
             with self.connection.savepoint():
                 yield
         except BaseException:
-            self._locks = locks  # the rollback has released the others
+            self._locks = locks  # The rollback has released the locks that were taken in the block.
             self._reads.clear()
             raise
 
     def next_run_key(self) -> int:
-        """Return the key for a new run."""
+        """Return the key for a new run, which is higher than those of all runs that the transaction has loaded."""
         return self._keys.next(self.now, max(self._loaded, default=0))
 
     def next_request_key(self) -> int:
         return self.next_run_key()
 
     def next_message_key(self) -> int:
+        """Return the key for a new message. One round trip reserves as many keys as the batch has operations."""
         if not self._message_keys:
             self._message_keys = self.keys("next_message_keys", f'"{self._schema}".messages_key_seq', self._operations)
         return self._message_keys.pop()
 
     def leave_tombstone(self, removed: int) -> None:
-        """Write an event that notifies journal consumers that runs were deleted."""
-        last = dict(self.rows("latest_events", numbers([0]))).get(0, 0)  # several can share an instant, as in one batch
-        event = Event(max(self.now, last + 1), self.now, "runs.deleted", value=encode({"runs": removed}))
+        """Write an event that notifies readers of the journal that `removed` runs were deleted.
+
+        Such events belong to the run key 0, which no run has. Their numbers are instants, so that old ones can be
+        deleted by number.
+        """
+        # Several deletions can share an instant, for example in one batch, but their numbers must differ.
+        last_number = dict(self.rows("latest_events", numbers([0]))).get(0, 0)
+        event = Event(max(self.now, last_number + 1), self.now, "runs.deleted", value=encode({"runs": removed}))
         sequence = f'"{self._schema}".journal_ids'
         self.execute("forget_events", 0, 0, self.now - _TOMBSTONE_KEPT_US)
         self.execute("leave_tombstone", sequence, event.number, event.at, event.type, event.value, checksum(0, event))
 
     def check_unchanged(self) -> None:
-        """Raise `OutdatedError` if a run has changed whose state was cached, or was read before its row was locked.
+        """Raise `OutdatedError` if another process has changed a run whose possibly stale state was used.
 
-        A run that gets a new event needs no check: that conflicts with any event that the state lacked.
+        A state may be stale if it came from the cache, or was read before its row was locked. A run that gets a new
+        event needs no check, because that event conflicts with any event that the state lacked.
         """
-        used = self.known.used | (self._loaded.keys() & self._held)
-        if not used:
+        maybe_stale = self.known.used | (self._loaded.keys() & self._held)
+        if not maybe_stale:
             return
-        written = {key for key, altered in self._runs.items() if altered.events}
-        event_by_key = {key: state.event for key in used - written if (state := self.get(key)) is not None}
+        written = {key for key, dirty_run in self._runs.items() if dirty_run.events}
+        event_by_key = {key: state.event for key in maybe_stale - written if (state := self.get(key)) is not None}
         if event_by_key and dict(self.connection.rows("latest_events", ([*event_by_key],))) != event_by_key:
             raise OutdatedError()
 
     def write(self) -> None:
-        """Send what cannot be part of the `last_statement`."""
+        """Write the large values and the audit records, which cannot be part of `last_statement`."""
         if self._has_large:
             self._write_large()
         if self._audit:
@@ -389,7 +474,10 @@ class PostgresTransaction(Transaction):
             self._last_audit = self._write_audit()
 
     def last_statement(self, *, is_synced: bool) -> SqlStatement | None:
-        """Return the statement that writes all other rows; None if there are none."""
+        """Return the statement that writes the runs, events, requests, logs and replies; None if there are none.
+
+        `is_synced` says whether the commit waits until it is on disk.
+        """
         if not self.has_rows():
             return None
         statement = CommitStatement(self._runs.values())
@@ -402,53 +490,69 @@ class PostgresTransaction(Transaction):
         return None if statement.is_empty else statement.finished(self._schema, self._unless, is_synced=is_synced)
 
     def before(self, key: int) -> RunState | None:
-        """Return a run's state as the transaction read it from the store."""
+        """Return a run's state as the transaction read it from the database; None if it was not read from there."""
         return self._loaded.get(key)
 
     @property
     def has_deleted(self) -> bool:
-        """Whether it deletes runs."""
+        """Whether the transaction deletes runs."""
         return "leave_tombstone" in self._changes
 
-    def notify_payload(self, me: int | None) -> NotifyPayload | None:
-        """Return the notification for other processes, if one is needed. `me` is the worker of this process."""
-        changes = self._changes
-        payload = NotifyPayload(has_deleted=self.has_deleted, has_workers=not changes.isdisjoint(_WORKER_QUERIES))
-        is_only_progress = me is not None and not (
-            payload.has_deleted or payload.has_workers or "put_schedule" in changes
+    def notify_payload(self, worker_key: int | None) -> NotifyPayload | None:
+        """Return the notification about this commit for other processes; None if there is nothing to announce.
+
+        `worker_key` is that of this process's worker, or None in a client. The notification is urgent unless it only
+        reports the progress of runs that stay with that worker and have no open requests.
+        """
+        write_queries = self._changes
+        payload = NotifyPayload(has_deleted=self.has_deleted, has_workers=not write_queries.isdisjoint(_WORKER_QUERIES))
+        is_only_progress = worker_key is not None and not (
+            payload.has_deleted or payload.has_workers or "put_schedule" in write_queries
         )
-        for altered in self._runs.values():
-            if altered.events:
-                payload.note(altered.state, altered.events[0].number)
-                is_only_progress = is_only_progress and altered.state.owner == me and not altered.state.open_requests
+        for dirty_run in self._runs.values():
+            if dirty_run.events:
+                payload.note(dirty_run.state, dirty_run.events[0].number)
+                is_only_progress = (
+                    is_only_progress and dirty_run.state.owner == worker_key and not dirty_run.state.open_requests
+                )
         if payload.ready:
-            payload.ready += len(self.claimed)  # each worker's fair share is a part of the whole batch
-        # A worker that searched while these were locked has missed them.
+            # Each worker's fair share is a part of the whole batch, including the runs that this worker took.
+            payload.ready += len(self.claimed)
+        # Another worker that searched while these rows were locked has skipped them, so they are announced again.
         for key in self._locked:
             if key not in self._runs:
                 payload.note_ready(self._loaded[key])
         for ready_at, due_at in self._held_times:
             payload.note_held(ready_at, due_at)
         payload.note_due(self.step_limit_due_at)
-        if "put_schedule" in changes:
-            payload.due_at = self.now  # so that the workers read its due time
+        if "put_schedule" in write_queries:
+            # A timer that is due at once makes the workers read the schedule's real due time.
+            payload.due_at = self.now
         if payload == NotifyPayload():
             return None
         payload.is_urgent = bool(payload.ready) or not is_only_progress
         return payload
 
     def rests_on_reads(self, operations: list[Operation]) -> bool:
-        """Return whether it has an outcome although it may write nothing, so that its commit waits for no standby."""
+        """Return whether the batch has an outcome that depends on reads, although it may write nothing.
+
+        An example is a rejected command. A commit without writes does not wait for the synchronous standby, so the
+        store must then confirm separately that the rows which were read are replicated.
+        """
         if self.has_rows() or self._has_changed_rows:
             return False
-        return bool(self._runs) or any(one.force_sync or one.error for one in operations)
+        return bool(self._runs) or any(operation.force_sync or operation.error for operation in operations)
 
     def is_in(self, connection: Connection) -> bool:
-        """Return whether the transaction was committed, although no acknowledgement arrived."""
+        """Return whether this transaction was committed, although no acknowledgment arrived.
+
+        This looks for its last event, or else its last audit record. A transaction with neither counts as not
+        committed.
+        """
         if self._rows:
             run, event = self._rows[-1]
             return connection.rows("checksum_of_event", (run, event.number)) == [(checksum(run, event),)]
         if self._last_audit is None:
             return False
-        last = self._last_audit
-        return connection.rows("audit_hash", (last.number,)) == [(last.hash,)]
+        last_record = self._last_audit
+        return connection.rows("audit_hash", (last_record.number,)) == [(last_record.hash,)]

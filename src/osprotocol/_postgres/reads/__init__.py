@@ -1,1 +1,1 @@
-"""The read path: queries on a read-only connection, and how far the commits of all processes are visible."""
+"""The read path: queries outside of commits, and how far the commits of all processes are visible."""

@@ -1,4 +1,9 @@
-"""A named query for many sets of arguments, in one statement."""
+"""Runs many reads in one round trip, and merges the reads of the same named query into one statement.
+
+A read is a `Need`: the name of a query with its arguments. For example, a hundred reads of ``load_run`` become one
+statement, which takes an array of a hundred keys and runs the query for each in a lateral join. Readers and
+transactions both use this to fetch rows ahead.
+"""
 
 from __future__ import annotations
 
@@ -16,39 +21,54 @@ from osprotocol._store.reader import Need
 def rows_by_need(
     send: Callable[[list[Need]], list[list[tuple[Any, ...]]]], needs: Iterable[Need]
 ) -> dict[Need, list[tuple[Any, ...]]]:
-    """The rows of any queries, from one call of `send`. Needs of the same named query share a statement."""
-    found: dict[Need, list[tuple[Any, ...]]] = {need: [] for need in needs}
+    """Return the rows of each read in `needs`, using a single call of `send`.
+
+    `send` executes a list of queries in one round trip, and returns the rows of each.
+    """
+    results: dict[Need, list[tuple[Any, ...]]] = {need: [] for need in needs}
     groups: dict[object, list[Need]] = {}
-    for need in found:
+    for need in results:
         query, arguments = need
-        fits = all(isinstance(one, str | None) or (isinstance(one, int) and abs(one) < 2**63) for one in arguments)
-        groups.setdefault(query if fits and query in QUERIES else need, []).append(need)
+        # A read can be merged only if its query is named, and its arguments fit into text and bigint arrays.
+        fits_array = all(
+            isinstance(argument, str | None) or (isinstance(argument, int) and abs(argument) < 2**63)
+            for argument in arguments
+        )
+        groups.setdefault(query if fits_array and query in QUERIES else need, []).append(need)
     for group, rows in zip(groups.values(), send(list(map(_statement, groups.values()))), strict=True):
         if len(group) == 1:
-            found[group[0]] = rows
+            results[group[0]] = rows
         else:
             for row in rows:
-                turn, columns = row[0], row[1:]  # `_for_each` puts the need's number in its group first, from 1
-                found[group[turn - 1]].append(columns)
-    return found
+                # The first column from `_for_each` is the read's position in its group, counted from 1.
+                ordinal, columns = row[0], row[1:]
+                results[group[ordinal - 1]].append(columns)
+    return results
 
 
 def _statement(group: list[Need]) -> Need:
+    """Return one query with its arguments for a group of reads that all have the same query."""
     if len(group) == 1:
         return group[0]
     columns = list(zip(*(arguments for _, arguments in group), strict=True))
-    arrays = (numbers(one) if any(isinstance(value, int) for value in one) else texts(one) for one in columns)
+    arrays = (
+        numbers(column) if any(isinstance(value, int) for value in column) else texts(column) for column in columns
+    )
     query, _ = group[0]
     return _for_each(query, len(columns)), tuple(arrays)
 
 
 @cache
-def _for_each(query: str, width: int) -> str:
-    """The query as a lateral join. ``OFFSET 0`` keeps it a loop, so each turn has its own plan and order."""
+def _for_each(query: str, argument_count: int) -> str:
+    """Return SQL that runs a named query once for each element of its argument arrays, as a lateral join.
+
+    ``OFFSET 0`` keeps the planner from flattening the subquery, so that each iteration keeps the query's own plan and
+    order.
+    """
     count = itertools.count(1)
-    inner = re.sub(r"\?(\d*)", lambda found: f"given.a{found[1] or next(count)}", QUERIES[query])
-    names = ", ".join(f"a{number}" for number in range(1, width + 1))
+    inner = re.sub(r"\?(\d*)", lambda match: f"given.a{match[1] or next(count)}", QUERIES[query])
+    names = ", ".join(f"a{number}" for number in range(1, argument_count + 1))
     return (
-        f"SELECT given.turn, found.* FROM unnest({', '.join('?' * width)}) WITH ORDINALITY AS given ({names}, turn), "  # noqa: S608 - fixed
+        f"SELECT given.turn, found.* FROM unnest({', '.join('?' * argument_count)}) WITH ORDINALITY AS given ({names}, turn), "  # noqa: S608 - fixed
         f"LATERAL (SELECT * FROM ({inner}) AS one OFFSET 0) AS found"
     )

@@ -1,4 +1,10 @@
-"""A read-only connection to PostgreSQL, and its queries."""
+"""Runs the engine's read-only queries on a PostgreSQL connection of their own.
+
+`PostgresReader` implements `Reader`. Outside a `snapshot` block, each query sees the latest commits. Inside one, the
+queries share a ``REPEATABLE READ`` transaction, and their rows can be fetched ahead and cached. A read is described by
+a `Need`, which is the name of a query with its arguments. The connection is opened on demand, and the store closes it
+when it is idle.
+"""
 
 from __future__ import annotations
 
@@ -19,43 +25,55 @@ from osprotocol._store.reader import Need, Reader, Unfetched
 from osprotocol._store.rows import run_of_row
 
 _IN_ORDER = ("events_since", "newest_events", "heads_since")
-"""The queries that read all events in order. They take the watermark as their last argument."""
+"""The queries that read the events of all runs in the order of their ids.
+
+The watermark is appended to their arguments, so that they stop before any id that an open transaction may still commit.
+"""
 _ROWS_AT_ONCE = 1_000
+"""How many rows a streamed query fetches in each round trip."""
 _IDLE_S = 3.0
+"""How long a connection must be unused before `release_if_idle` closes it."""
 
 
 class PostgresReader(Reader):
-    """Runs queries, each against the current state of the database. Used by one thread at a time.
+    """Runs read-only queries on one connection, for one thread at a time.
 
     Args:
-        rows_for_display: the database, for errors.
-        connect: returns a connection; called for the first query, and again after the connection was lost.
-        watermark: of all events.
-        replication: of the server.
-        check: called before each query; raises if it is already known that the query cannot succeed.
+        display_url: the database's URL without the password, for error messages.
+        connect: opens a connection. It is called for the first query, and again after the connection was closed or
+            lost.
+        watermark: the event id up to which the commits of all processes are visible.
+        replication: waits for the synchronous standby after `require_durable`.
+        check_usable: called before each query. It raises if the query cannot succeed, as when the store is closed.
+
+    Attributes:
+        used_at: when the reader was last used, on the monotonic clock.
     """
 
     def __init__(
         self,
-        shown: str,
+        display_url: str,
         connect: Callable[[], Connection],
         watermark: Watermark,
         replication: Replication,
-        check: Callable[[], None],
+        check_usable: Callable[[], None],
     ) -> None:
-        self._shown = shown
+        self._shown = display_url
         self._connect = connect
         self._watermark = watermark
         self._replication = replication
-        self._check = check
+        self._check = check_usable
+        # `_has_read` says that the current snapshot block has already run a query.
         self._in_snapshot = self._has_read = False
         self._reader: Connection | None = None
+        # The watermark for the `_IN_ORDER` queries of the current snapshot.
         self._as_of: int | None = None
         self._in_use = threading.RLock()
         self.used_at = 0.0
         self._cache: dict[Need, list[tuple[Any, ...]]] = {}
 
     def _connected(self) -> Connection:
+        """Return the connection, opening one if there is none or it was lost."""
         if self._reader is None or self._reader.is_lost:
             self._reader = self._connect()
             self._reader.replans = not self._reader.is_pooled
@@ -63,11 +81,11 @@ class PostgresReader(Reader):
         return self._reader
 
     def _begun(self) -> Connection:
-        """Return the connection, in the transaction of the snapshot if there is one."""
-        reader = self._connected()
-        if self._in_snapshot and not reader.in_transaction:
-            reader.begin_long(is_snapshot=True)
-        return reader
+        """Return the connection, after beginning the snapshot's transaction if inside a `snapshot` block."""
+        connection = self._connected()
+        if self._in_snapshot and not connection.in_transaction:
+            connection.begin_long(is_snapshot=True)
+        return connection
 
     def require_durable(self) -> None:
         assert self._in_snapshot, "the event loop must not wait for a standby"
@@ -78,12 +96,16 @@ class PostgresReader(Reader):
         need = query, tuple(arguments)
         if need in self._cache or not _can_match(need):
             return list(self._cache.get(need, ()))
+        # `Reader.together` is collecting reads for a shared round trip. One that needs the watermark cannot join it.
         if self.is_shared:
             raise Unfetched() if query in _IN_ORDER else Unfetched(need)
         return self._send([need])[0]
 
     def _send(self, needs: list[Need]) -> list[list[tuple[Any, ...]]]:
-        """Run queries, and run them once more if the connection turns out to have been lost while idle."""
+        """Run queries in one round trip, and once more if the connection turns out to have been lost while idle.
+
+        They are not repeated in the middle of a snapshot, because a new connection would see a different one.
+        """
         self._check()
         with self._in_use, translated(self._shown):
             self.used_at = monotonic_s()
@@ -95,44 +117,52 @@ class PostgresReader(Reader):
                 return self._query(needs)
 
     def _query(self, needs: list[Need]) -> list[list[tuple[Any, ...]]]:
+        """Return the rows of each query, after appending the watermark to the arguments of those in `_IN_ORDER`."""
         if any(query in _IN_ORDER for query, _ in needs):
             if self._as_of is None or not self._has_read:
-                # Only a snapshot that is taken after the watermark has all events up to it.
+                # Only a snapshot that is taken after the watermark was read is sure to have all events up to it.
                 self._connected().end_snapshot()
                 self._cache.clear()
                 self._as_of = self._watermark.advance(self._connected())
-            needs = [(query, (*given, self._as_of) if query in _IN_ORDER else given) for query, given in needs]
-        found = self._begun().rows_of_all(needs)
+            needs = [
+                (query, (*arguments, self._as_of) if query in _IN_ORDER else arguments) for query, arguments in needs
+            ]
+        results = self._begun().rows_of_all(needs)
         self._has_read = self._in_snapshot
-        return found
+        return results
 
     def rows_for_display(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
-        """Like `rows`, since PostgreSQL stores no invalid text. Within a snapshot, results are cached."""
+        """Return `rows`, and cache them within a snapshot. PostgreSQL stores no invalid text that would need repair."""
         rows = self.rows(query, arguments)
         if self._in_snapshot:
             self._cache[query, tuple(arguments)] = rows
         return rows
 
     def fetch(self, needs: Iterable[Need]) -> None:
-        if self._in_snapshot and (missing := [one for one in needs if one not in self._cache and _can_match(one)]):
+        """Run the uncached reads in one round trip and cache their rows. Outside a snapshot, do nothing."""
+        if self._in_snapshot and (missing := [need for need in needs if need not in self._cache and _can_match(need)]):
             if self.is_shared:
                 raise Unfetched(*missing)
             self._cache |= rows_by_need(self._send, missing)
 
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
-        needs = [(query, one) for one in dict.fromkeys(arguments)]
+        needs = [(query, query_arguments) for query_arguments in dict.fromkeys(arguments)]
         self.fetch(needs)
         return [row for need in needs for row in self._cache.get(need, ())]
 
     def each(self, query: str) -> Iterator[tuple[Any, ...]]:
-        """Stream the rows of a named query, however many there are; only in `snapshot`."""
-        self.rows("SELECT 1")  # replaces a connection that was lost while idle
+        """Stream the rows of a named query through a server-side cursor. This works only inside `snapshot`."""
+        self.rows("SELECT 1")  # This replaces the connection if it was lost while idle.
         with translated(self._shown), self._begun().stream(query, _ROWS_AT_ONCE) as rows:
             yield from rows
 
     @contextlib.contextmanager
     def snapshot(self) -> Iterator[None]:
-        """Run the queries in the block against one snapshot. The first of `_IN_ORDER` moves on to a newer one."""
+        """Run the queries in the block against one snapshot of the database.
+
+        There is one exception: the first query of `_IN_ORDER` begins a newer snapshot. If `require_durable` was called,
+        the end of the block waits for the synchronous standby.
+        """
         self._check()
         with self._in_use, translated(self._shown):
             self._in_snapshot, self.must_confirm, self._as_of = True, False, None
@@ -161,7 +191,10 @@ class PostgresReader(Reader):
 
 
 def _can_match(need: Need) -> bool:
-    """Return False if an argument is a text that no row can contain."""
+    """Return False if an argument is a text that PostgreSQL cannot store, so that no row can match it.
+
+    Such a text has a NUL character or a lone surrogate, and sending it would raise an error.
+    """
     _, arguments = need
     try:
         return not any(isinstance(argument, str) and b"\0" in argument.encode() for argument in arguments)
@@ -170,14 +203,19 @@ def _can_match(need: Need) -> bool:
 
 
 def with_requests(
-    connection: Connection, runs: Iterable[tuple[Any, ...]], rows: list[tuple[Any, ...]] | None = None
+    connection: Connection, run_rows: Iterable[tuple[Any, ...]], request_rows: list[tuple[Any, ...]] | None = None
 ) -> dict[int, RunState]:
-    """Return rows of ``runs`` as states, with their open requests. `rows` has those, if they are read already."""
-    states = {state.key: state for state in map(run_of_row, runs)}
-    requests: dict[int, list[RequestState]] = {key: [] for key, state in states.items() if state.open_requests}
-    if rows is None:
-        rows = connection.rows("requests_of_runs", (list(requests),)) if requests else []
-    for request in map(RequestState._make, rows):
-        if request.run in requests:
-            requests[request.run].append(request)
-    return states | {key: states[key].but(requests=tuple(found)) for key, found in requests.items()}
+    """Convert rows of ``runs`` to states with their open requests, and return them by key.
+
+    `request_rows` is the result of ``requests_of_runs``. If it is None, the requests are read on `connection`.
+    """
+    states = {state.key: state for state in map(run_of_row, run_rows)}
+    requests_by_run: dict[int, list[RequestState]] = {key: [] for key, state in states.items() if state.open_requests}
+    if request_rows is None:
+        request_rows = connection.rows("requests_of_runs", (list(requests_by_run),)) if requests_by_run else []
+    for request in map(RequestState._make, request_rows):
+        if request.run in requests_by_run:
+            requests_by_run[request.run].append(request)
+    return states | {
+        key: states[key].but(requests=tuple(open_requests)) for key, open_requests in requests_by_run.items()
+    }

@@ -1,7 +1,9 @@
-"""`Watermark`: the event up to which the commits of all processes are visible.
+"""Tracks the watermark: the event id up to which the commits of all processes are visible.
 
-Events get their ids before they are committed, so a lower one may appear after a higher one. A consumer that reads all
-events in order must know up to which id none can still appear.
+Events get their ids from a sequence before they are committed, so a lower id may appear after a higher one. For
+example, if 7 and 9 are visible while the transaction with 8 is still open, a consumer that advanced its cursor to 9
+would never see 8. Consumers that read all events in order therefore stop at the watermark, which here is at most 7. The
+watermark is computed from a `Horizon`, a sample of the journal's end and of the transactions that are writing to it.
 """
 
 from __future__ import annotations
@@ -13,20 +15,25 @@ from osprotocol._foundation.clock import monotonic_s, stand_still
 from osprotocol._postgres.connections.connection import Connection
 
 _COMMIT_S: Final = 0.2
-"""A transaction that stays open for longer is an application's own, which at most starts runs."""
+"""How long to wait for commits in progress.
+
+A transaction that stays open for longer belongs to an application, and at most starts runs.
+"""
 _STALE_S: Final = 10.0
+"""The age at which the previous horizon is too old to give useful bounds for the transactions that are open now."""
 
 
 class Horizon(NamedTuple):
-    """The end of the journal at one moment, and the open transactions that may still add events before it.
+    """The end of the journal at one moment, and the open transactions that may still add events before that end.
 
-    ``nextval`` locks the sequence before it draws an id, and keeps the lock until its transaction is visible. We read
-    the last event first and the locks second. So a transaction without the lock has ended, or will draw higher ids.
+    ``nextval`` locks the sequence before it draws an id, and keeps the lock until its transaction is visible. The query
+    reads the last event first and the locks second. So a transaction without the lock has ended, or will draw higher
+    ids.
 
     Attributes:
-        server: as in `Connection`.
-        last: the highest visible id.
-        floor_by_writer: for each transaction with the lock, an id below all of its own.
+        server: identifies the server, as `Connection.server` does.
+        last: the highest visible event id.
+        floor_by_writer: for the virtual transaction id of each holder of the lock, an event id below all of its own.
     """
 
     server: str
@@ -35,32 +42,47 @@ class Horizon(NamedTuple):
 
     @property
     def settled(self) -> int:
-        """The id up to which no event can still appear."""
+        """The event id up to which no further event can appear."""
         return min([self.last, *self.floor_by_writer.values()])
 
     def next(self, connection: Connection) -> Horizon:
         """Look again. The connection must not be in a transaction."""
-        known = self if connection.server == self.server else UNKNOWN  # another server may reuse ids
-        [(last, writers)] = connection.rows("horizon", (known.settled,))
-        floors = {writer: min(last, known.floor_by_writer.get(writer, known.last)) for writer in writers or ()}
+        # Another server may reuse ids, so the previous horizon says nothing about it.
+        previous = self if connection.server == self.server else UNKNOWN
+        [(last, writers)] = connection.rows("horizon", (previous.settled,))
+        # A writer that the previous horizon did not have drew its ids later, so they are above that horizon's end.
+        floors = {writer: min(last, previous.floor_by_writer.get(writer, previous.last)) for writer in writers or ()}
         return Horizon(connection.server, last, floors)
 
     def unchanged_until(self, later: Horizon) -> int:
-        """Return the id up to which no event has appeared between this look and a later one."""
+        """Return the id up to which no event has become visible between this horizon and a later one.
+
+        A scan for new events can begin there. Below this horizon's end, only writers that have since ended can have
+        added any.
+        """
         still_open = later.floor_by_writer if later.server == self.server else {}
         ended = [floor for writer, floor in self.floor_by_writer.items() if writer not in still_open]
         return min([self.last, later.last, *ended])
 
-    def above(self, event: int) -> Horizon:
-        """Return it for a reader that needs no events up to an id."""
-        return self._replace(floor_by_writer={one: max(floor, event) for one, floor in self.floor_by_writer.items()})
+    def above(self, event_id: int) -> Horizon:
+        """Return a copy in which no floor is below `event_id`, for a reader that needs no events up to that id."""
+        return self._replace(
+            floor_by_writer={writer: max(floor, event_id) for writer, floor in self.floor_by_writer.items()}
+        )
 
 
 UNKNOWN: Final = Horizon("", 0, {})
+"""The horizon before the first query."""
 
 
 class Watermark:
-    """The highest event up to which the order is final. Only a transaction that has written events holds it back."""
+    """The highest event id up to which the order is final. Only an open transaction with events holds it back.
+
+    Any thread may use it.
+
+    Attributes:
+        horizon: the result of the latest query.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -69,22 +91,23 @@ class Watermark:
 
     @property
     def event(self) -> int:
-        """Its id."""
+        """The event id of the watermark, as of the last `advance`."""
         return self.horizon.settled
 
     @property
     def is_behind(self) -> bool:
-        """Whether there are events beyond it."""
+        """Whether there are visible events beyond the watermark."""
         return self.event < self.horizon.last
 
     def advance(self, connection: Connection) -> int:
         """Advance the watermark as far as possible, and return it. The connection must not be in a transaction."""
         with self._lock:
-            now, before = monotonic_s(), self.horizon
-            first = self.horizon = before.next(connection)
-            # Without a recent look, a commit in flight would hold it far back.
-            is_stale = first.server != before.server or now - self._looked_at > _STALE_S
-            while is_stale and self.event < first.last and monotonic_s() < now + _COMMIT_S:
+            now, previous = monotonic_s(), self.horizon
+            first_horizon = self.horizon = previous.next(connection)
+            # Without a recent horizon, a commit in progress has a very low floor and would hold the watermark far back.
+            # So wait a moment for such commits to end.
+            is_stale = first_horizon.server != previous.server or now - self._looked_at > _STALE_S
+            while is_stale and self.event < first_horizon.last and monotonic_s() < now + _COMMIT_S:
                 stand_still(0.005)
                 self.horizon = self.horizon.next(connection)
             self._looked_at = now
