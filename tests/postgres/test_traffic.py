@@ -289,7 +289,7 @@ ADD, FAIL = SqlStatement("INSERT INTO notes VALUES ($1)", ("kept",)), SqlStateme
 
 
 def test_a_commit_stands_if_what_follows_it_fails(connection):
-    assert connection.commit(ADD, then=FAIL)[1] is False
+    assert connection.commit(ADD, after_commit=FAIL)[1] is False
     assert connection.execute("SELECT note FROM notes").rows == [("kept",)]
 
 

@@ -1,1 +1,4 @@
-"""Connections to the server: their address, settings and wire format, and what a failover does to them."""
+"""Connections to the PostgreSQL server: their address, settings and wire format, and how they survive a failover.
+
+Start with `connection.py`, which the rest of the store uses for every statement.
+"""

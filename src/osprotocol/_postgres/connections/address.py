@@ -1,6 +1,9 @@
-"""Where a database is: a ``postgresql:`` URL as libpq or SQLAlchemy spell it, with two settings of ours.
+"""Parses a ``postgresql://`` URL into a connection string for libpq, a schema, and a form that is safe to display.
 
-libpq gets a URL that is written anew, since its own errors quote what it cannot read. Ours never do.
+Users often pass the URL that their application already has, so the spellings of SQLAlchemy, asyncpg and pg8000 are
+accepted too, as are passwords that are not escaped. The parameters ``schema`` and ``listen`` are osprotocol's own. Much
+of this module keeps passwords out of error messages: libpq quotes whatever it cannot parse, so it gets a URL that is
+rebuilt from the validated parts, and our own errors never quote the URL.
 """
 
 from __future__ import annotations
@@ -16,13 +19,17 @@ from osprotocol._foundation.urls import PASSWORD_SETTING, is_postgres
 from osprotocol.errors import InvalidOptionError
 
 ESCAPES: Final = "in a password, write @ as %40, / as %2F, ? as %3F, & as %26 and % as %25"
+"""The advice in errors about a URL whose password may contain special characters."""
 _SCHEMA: Final = re.compile(r"[a-z_][a-z0-9_]{0,49}")
 _START: Final = re.compile(r"(\w+?)(?:\+\w+)?://")
+"""Matches the scheme, with SQLAlchemy's optional driver name as in ``postgresql+asyncpg://``."""
 _HOST: Final = r"(?:\[[\w:.%]+\]|[\w.%-]*)(?::[0-9]{0,5})?"
 _PLACE: Final = re.compile(rf"(?P<hosts>{_HOST}(?:,{_HOST})*)(?:/(?P<database>[^?]*))?(?:\?(?P<query>.*))?", re.DOTALL)
+"""Matches what follows the credentials: one or more hosts with optional ports, the database, and the query string."""
 _SECRET_KEY: Final = re.compile("pass|pwd|secret|key|listen", re.IGNORECASE)
+"""Matches the names of parameters whose values may contain a password."""
 _LIBPQ_NAMES: Final = {"ssl": "sslmode", "timeout": "connect_timeout", "database": "dbname"}
-"""By the name that asyncpg and pg8000 use."""
+"""libpq's name for each parameter that asyncpg or pg8000 names differently."""
 _SSL_MODES: Final = {"true": "require", "false": "disable"}
 _OF_OTHER_DRIVERS: Final = frozenset(
     (
@@ -31,18 +38,20 @@ _OF_OTHER_DRIVERS: Final = frozenset(
         *("pgbouncer", "supa"),
     )
 )
-"""These tune the application's driver, and say nothing about the database."""
+"""Parameters that are ignored, because they tune the application's driver and say nothing about the database."""
 
 
 class Address(NamedTuple):
-    """A database and the schema in it.
+    """A PostgreSQL database and the schema in it. Its `repr` omits the password.
 
     Attributes:
-        url: for libpq.
-        schema: where our tables are.
-        listen: another URL of the same database, for the connection that is told of others' commits; "off" for none.
-        shown: without the password, for people.
-        is_ambiguous: what was read as host and database may be a part of the password, so nobody must see it.
+        url: the URL for libpq, including the password.
+        schema: the schema of osprotocol's tables.
+        listen: another URL of the same database, for the connection that receives notifications. It is empty to use
+            `url`, and "off" to poll instead.
+        shown: the URL without the password, for messages.
+        is_ambiguous: whether what was parsed as host and database may really be part of the password, as in
+            ``user:12/ab@host``. Messages must then not show them.
     """
 
     url: str
@@ -56,107 +65,126 @@ class Address(NamedTuple):
 
 
 def read_address(url: str) -> Address:
-    """Take a URL apart: ``postgresql://USER@HOST/DATABASE?schema=osp``.
+    """Parse a URL of the form ``postgresql://USER:PASSWORD@HOST:PORT/DATABASE?schema=osp``.
 
-    ``schema`` is ``osp`` when it is not given. ``listen`` is for a pooler like PgBouncer, through which nobody is told
-    anything: the URL of the database itself, or ``off``. Everything else is libpq's.
+    ``schema`` defaults to ``osp``. ``listen`` is for use with a pooler such as PgBouncer, which does not deliver
+    notifications: it is the direct URL of the database, or ``off``. All other parameters are passed on to libpq.
 
     Raises:
-        InvalidOptionError: the schema's name would have to be quoted, or the URL is none.
+        InvalidOptionError: the URL is malformed, or the schema's name would have to be quoted.
     """
-    start = _START.match(url)
-    if start is None:
+    scheme_match = _START.match(url)
+    if scheme_match is None:
         raise _invalid("must begin with postgresql://")
-    login, place = _split(url[start.end() :])
-    hosts, database = place["hosts"], place["database"]
+    credentials, location = _split(url[scheme_match.end() :])
+    hosts, database = location["hosts"], location["database"]
     if any(int(port) > 65_535 for port in re.findall(r":([0-9]+)(?:,|$)", hosts)):
         raise _invalid("has a port over 65535")
-    settings = _settings(place["query"] or "")
-    schema, listen = settings.pop("schema", "osp"), settings.pop("listen", "")
-    user, colon, password = (login or "").partition(":")
-    in_plain_sight = (user, database or "", schema, *(text for key, text in settings.items() if not _is_free(key)))
-    if any(PASSWORD_SETTING.search(text) for text in in_plain_sight):
+    parameters = _settings(location["query"] or "")
+    schema, listen = parameters.pop("schema", "osp"), parameters.pop("listen", "")
+    user, colon, password = (credentials or "").partition(":")
+    # These parts may appear in error messages, so a misplaced password must not end up in one of them.
+    visible_parts = (user, database or "", schema, *(text for key, text in parameters.items() if not _is_free(key)))
+    if any(PASSWORD_SETTING.search(text) for text in visible_parts):
         raise _invalid("has password= inside another part; put '?' before the first parameter and '&' before others")
     if not _SCHEMA.fullmatch(schema):
         raise InvalidOptionError("url", f"the schema name {schema[:80]!r} is not valid; use a-z, 0-9 and _")
 
     is_ambiguous = "@" in (database or "")
     if is_postgres(listen):
-        other = read_address(listen)
-        listen, is_ambiguous = other.url, is_ambiguous or other.is_ambiguous
-    scheme, path = f"{start[1].lower()}://", "" if database is None else f"/{database}"
-    shown = scheme + ("..." if is_ambiguous else f"{'' if login is None else f'{user}@'}{hosts}{path}")
+        listen_address = read_address(listen)
+        listen, is_ambiguous = listen_address.url, is_ambiguous or listen_address.is_ambiguous
+    scheme, path = f"{scheme_match[1].lower()}://", "" if database is None else f"/{database}"
+    display_url = scheme + ("..." if is_ambiguous else f"{'' if credentials is None else f'{user}@'}{hosts}{path}")
+    # This call only validates the hosts.
     _decoded(hosts)
-    whole = scheme + ("" if login is None else f"{_escaped(user)}{colon}{_escaped(password)}@") + hosts
-    whole += "" if database is None else f"/{_escaped(database)}"
-    whole += f"?{urlencode(settings, quote_via=quote)}" if settings else ""
-    return Address(whole, schema, listen, shown if schema == "osp" else f"{shown}?schema={schema}", is_ambiguous)
+    libpq_url = scheme + ("" if credentials is None else f"{_escaped(user)}{colon}{_escaped(password)}@") + hosts
+    libpq_url += "" if database is None else f"/{_escaped(database)}"
+    libpq_url += f"?{urlencode(parameters, quote_via=quote)}" if parameters else ""
+    return Address(
+        libpq_url, schema, listen, display_url if schema == "osp" else f"{display_url}?schema={schema}", is_ambiguous
+    )
 
 
 def _invalid(problem: str) -> InvalidOptionError:
     return InvalidOptionError("url", f"{problem}; the form is postgresql://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE")
 
 
-def _split(rest: str) -> tuple[str | None, re.Match[str]]:
-    """Return user and password, if there are any, and what follows them. A password need not be escaped."""
-    known = (one.start() for one in re.finditer(r"[?&](\w+)=", rest) if one[1] in _known_keys())
-    before_query = rest[: next(known, len(rest))]
-    login, at, tail = before_query.rpartition("@")
-    # For libpq, the first "@" ends the password, and a later one is a part of the name of the database.
-    if named := re.fullmatch(r"(?:([^@/?]*)@)?([^@/?]*/[^/?]*@[^/?]*)", before_query):
-        place = _PLACE.fullmatch(rest[named.start(2) :])
-        if place is not None:
-            return named[1], place
-    if re.search(r"\?.*=", login, re.DOTALL) or re.search(r"[/?]", login.partition(":")[0]):
+def _split(after_scheme: str) -> tuple[str | None, re.Match[str]]:
+    """Split a URL without its scheme into ``USER:PASSWORD`` (None if absent) and the `_PLACE` match of the remainder.
+
+    The password need not be escaped. The query string is taken to begin at the first known parameter, and the
+    credentials to end at the last ``@`` before that. So ``me:p@ss?x@host/db?schema=a`` has the password ``p@ss?x``. An
+    ``@`` in what looks like the name of the database is left there, and `read_address` marks such an address as
+    ambiguous.
+    """
+    parameter_starts = (
+        match.start() for match in re.finditer(r"[?&](\w+)=", after_scheme) if match[1] in _known_keys()
+    )
+    before_query = after_scheme[: next(parameter_starts, len(after_scheme))]
+    credentials, at_sign, tail = before_query.rpartition("@")
+    # For libpq, the first "@" ends the password, and a later one is part of the database's name.
+    if at_in_database := re.fullmatch(r"(?:([^@/?]*)@)?([^@/?]*/[^/?]*@[^/?]*)", before_query):
+        location = _PLACE.fullmatch(after_scheme[at_in_database.start(2) :])
+        if location is not None:
+            return at_in_database[1], location
+    if re.search(r"\?.*=", credentials, re.DOTALL) or re.search(r"[/?]", credentials.partition(":")[0]):
         raise InvalidOptionError("url", f"has an '@' after a '/' or after an unknown parameter; {ESCAPES}")
-    place = _PLACE.fullmatch(rest[len(before_query) - len(tail) :])
-    if place is None:
+    location = _PLACE.fullmatch(after_scheme[len(before_query) - len(tail) :])
+    if location is None:
         raise _invalid("has no valid host and port")
-    return login if at else None, place
+    return credentials if at_sign else None, location
 
 
 @cache
 def _known_keys() -> frozenset[str]:
+    """Return the names of all URL parameters that libpq, the other drivers or osprotocol know."""
     of_libpq = {option.keyword.decode() for option in Conninfo.parse(b"")}
     return _OF_OTHER_DRIVERS | of_libpq | {*_LIBPQ_NAMES, "schema", "listen", "requiressl", "unix_sock", "direct_tls"}
 
 
 def _is_free(key: str) -> bool:
-    """Return whether any text can be the value of a setting."""
+    """Return whether a parameter's value may be any text, even one that contains ``password=``."""
     return key in ("password", "sslpassword", "options")
 
 
 def _settings(query: str) -> dict[str, str]:
-    """Return the parameters of a URL under libpq's names."""
-    settings: dict[str, str] = {}
+    """Parse a query string, and return its parameters under libpq's names, without those of other drivers."""
+    parameters: dict[str, str] = {}
     hosts: list[str] = []
     follows_secret = False
     for pair in query.split("&") if query else ():
-        key, sign, value = (_decoded(part.replace("+", " ")) for part in pair.partition("="))
-        # libpq names a parameter that it does not know, but this one may be the rest of a password with an "&".
-        if not sign or (key not in _known_keys() and (follows_secret or not key.isidentifier())):
+        key, equals_sign, value = (_decoded(part.replace("+", " ")) for part in pair.partition("="))
+        # libpq would quote an unknown parameter in its error, but this one may be the rest of a password with an "&".
+        if not equals_sign or (key not in _known_keys() and (follows_secret or not key.isidentifier())):
             raise InvalidOptionError("url", f"has a parameter that is not a known name=value; {ESCAPES}")
         follows_secret = follows_secret or _SECRET_KEY.search(key) is not None
         if key == "host":
             hosts.append(value)
         elif key == "unix_sock":
-            settings["host"], _, settings["port"] = value.partition("/.s.PGSQL.")
+            parameters["host"], _, parameters["port"] = value.partition("/.s.PGSQL.")
         elif key == "direct_tls":
-            settings |= {"sslnegotiation": "direct"} if value.lower() in ("true", "1") else {}
+            parameters |= {"sslnegotiation": "direct"} if value.lower() in ("true", "1") else {}
         elif key not in _OF_OTHER_DRIVERS:
-            settings[_LIBPQ_NAMES.get(key, key)] = _SSL_MODES.get(value.lower(), value) if key == "ssl" else value
-    return settings | _hosts_and_ports(hosts)
+            parameters[_LIBPQ_NAMES.get(key, key)] = _SSL_MODES.get(value.lower(), value) if key == "ssl" else value
+    return parameters | _hosts_and_ports(hosts)
 
 
 def _hosts_and_ports(hosts: list[str]) -> dict[str, str]:
     """Convert SQLAlchemy's ``host=a:5432&host=b:5433`` to libpq's ``host=a,b&port=5432,5433``."""
-    pairs = [found.groups() if (found := re.fullmatch(r"([\w.-]+|/.*):([0-9]+)", one)) else (one, "") for one in hosts]
-    settings = {"host": ",".join(host for host, _ in pairs)} if pairs else {}
-    return settings | ({"port": ",".join(port for _, port in pairs)} if any(port for _, port in pairs) else {})
+    pairs = [
+        match.groups() if (match := re.fullmatch(r"([\w.-]+|/.*):([0-9]+)", entry)) else (entry, "") for entry in hosts
+    ]
+    parameters = {"host": ",".join(host for host, _ in pairs)} if pairs else {}
+    return parameters | ({"port": ",".join(port for _, port in pairs)} if any(port for _, port in pairs) else {})
 
 
 def _decoded(part: str) -> str:
-    """Resolve the escapes of a part. A ``%`` that begins none stands for itself, as in SQLAlchemy."""
+    """Decode the percent escapes in a part of a URL. A ``%`` that begins no escape stays, as in SQLAlchemy.
+
+    Raises:
+        InvalidOptionError: the part has a NUL character, or bytes that are not UTF-8.
+    """
     text = unquote(part, errors="surrogateescape")
     if re.search("[\x00\ud800-\udfff]", text):
         raise InvalidOptionError("url", f"has a NUL character, or bytes that are not UTF-8; {ESCAPES}")
@@ -164,4 +192,5 @@ def _decoded(part: str) -> str:
 
 
 def _escaped(part: str) -> str:
+    """Return a part of a URL fully percent-encoded, whether or not it was encoded before."""
     return quote(_decoded(part), safe="")

@@ -1,4 +1,9 @@
-"""Columns of many rows as arrays, in PostgreSQL's binary form. psycopg makes them too, and takes much longer."""
+"""Encodes columns of values as ``bigint[]`` and ``text[]`` in PostgreSQL's binary format.
+
+Statements that handle many rows take one array for each column. psycopg can encode lists too, but takes much longer. A
+binary array is a header followed by its elements, each of which is a 32-bit length and that many bytes; the length -1
+means NULL.
+"""
 
 from __future__ import annotations
 
@@ -11,37 +16,41 @@ from psycopg.adapt import Buffer, Dumper
 from psycopg.pq import Format
 
 _HEAD = struct.Struct(">iiIii")
-"""How many dimensions, whether there are nulls, the type of an element, how many there are, the first index."""
+"""An array's header: the number of dimensions, whether it may have nulls, the element type, the length, the first
+index. An empty array has zero dimensions, and only the first three fields (12 bytes)."""
 _NUMBER = struct.Struct(">iq")
+"""An element of a ``bigint[]``: its length, which is 8, and its value."""
 _LENGTH = struct.Struct(">i")
 _NULL = b"\xff\xff\xff\xff"
+# The OIDs of the types bigint, bigint[], text and text[].
 _BIGINT, _BIGINTS, _TEXT, _TEXTS = 20, 1016, 25, 1009
 NO_NUL = "␀"
-"""PostgreSQL's texts hold no NUL."""
+"""The symbol that is stored in place of a NUL character, which PostgreSQL's texts cannot contain."""
 
 
 class Numbers(bytes):
-    """A ``bigint[]``."""
+    """An encoded ``bigint[]``."""
 
 
 class Texts(bytes):
-    """A ``text[]``."""
+    """An encoded ``text[]``."""
 
 
 def numbers(column: Sequence[int | None]) -> Numbers:
-    """Integers and truth values, or None."""
+    """Encode integers and booleans as a ``bigint[]``. None becomes NULL."""
     if not column:
         return Numbers(_HEAD.pack(0, 0, _BIGINT, 0, 1)[:12])
     pack = _NUMBER.pack
     distinct = set(column)
-    if len(distinct) == len(column) and None not in distinct:  # such as keys and checksums
+    # If all values differ, as keys and checksums do, encoding them directly is faster than a lookup table.
+    if len(distinct) == len(column) and None not in distinct:
         return Numbers(_HEAD.pack(1, 1, _BIGINT, len(column), 1) + b"".join(map(pack, repeat(8), column)))
     cell_by_value = {value: _NULL if value is None else pack(8, value) for value in distinct}
     return Numbers(_array(_BIGINT, column, cell_by_value))
 
 
 def texts(column: Sequence[str | None]) -> Texts:
-    """Texts, or None."""
+    """Encode strings as a ``text[]``. None becomes NULL, and NUL characters become `NO_NUL`."""
     if not column:
         return Texts(_HEAD.pack(0, 0, _TEXT, 0, 1)[:12])
     cell_by_value: dict[str | None, bytes] = dict.fromkeys(set(column), _NULL)
@@ -52,16 +61,22 @@ def texts(column: Sequence[str | None]) -> Texts:
     return Texts(_array(_TEXT, column, cell_by_value))
 
 
-def _array(kind: int, column: Sequence[Any], cell_by_value: dict[Any, bytes]) -> bytes:
-    """Most columns of a commit have few distinct values, so each is converted once."""
-    head = _HEAD.pack(1, 1, kind, len(column), 1)
+def _array(element_oid: int, column: Sequence[Any], cell_by_value: dict[Any, bytes]) -> bytes:
+    """Assemble an array from the encoded element of each distinct value.
+
+    Most columns of a commit have few distinct values, so each value is encoded only once.
+    """
+    header = _HEAD.pack(1, 1, element_oid, len(column), 1)
     if len(cell_by_value) == 1:
-        return head + cell_by_value[column[0]] * len(column)
-    return head + b"".join(map(cell_by_value.__getitem__, column))
+        return header + cell_by_value[column[0]] * len(column)
+    return header + b"".join(map(cell_by_value.__getitem__, column))
 
 
 def cells(row: Sequence[Any], are_numbers: Sequence[bool]) -> list[bytes | None]:
-    """The values of a single row, which cost the server less than arrays of one."""
+    """Encode the values of a single row as binary parameters, which cost the server less than arrays of one element.
+
+    `are_numbers` says for each value whether it is a ``bigint`` or a ``text``.
+    """
     return [
         None if value is None else value.to_bytes(8, signed=True) if is_number else value.replace("\0", NO_NUL).encode()
         for value, is_number in zip(row, are_numbers, strict=True)
@@ -69,7 +84,7 @@ def cells(row: Sequence[Any], are_numbers: Sequence[bool]) -> list[bytes | None]
 
 
 class NumbersDumper(Dumper):
-    """Sends `Numbers` as they are."""
+    """Lets psycopg send `Numbers` unchanged, as a ``bigint[]``."""
 
     format = Format.BINARY
     oid = _BIGINTS
@@ -79,7 +94,7 @@ class NumbersDumper(Dumper):
 
 
 class TextsDumper(Dumper):
-    """Sends `Texts` as they are."""
+    """Lets psycopg send `Texts` unchanged, as a ``text[]``."""
 
     format = Format.BINARY
     oid = _TEXTS

@@ -1,4 +1,10 @@
-"""`Connection`: one to the server, and what is said when it cannot be had or refuses something."""
+"""One connection to the PostgreSQL server, and the translation of psycopg's errors into osprotocol's.
+
+`Connection` wraps a psycopg connection, and sends statements through a `Pipeline` so that several share a round trip.
+It behaves the same on a direct connection and behind a pooler such as PgBouncer, which may run each transaction in a
+different server session. A named query is one from the ``sql`` folders, which `Queries` translates for the schema. The
+methods raise psycopg's errors, which callers convert with `translated` or `failure_of`.
+"""
 
 from __future__ import annotations
 
@@ -35,33 +41,41 @@ from osprotocol._postgres.queries import Queries
 from osprotocol.errors import EngineError, OSProtocolError, StorageFullError, StoreError
 
 _OLDEST_SERVER = 14
+"""The oldest major version of PostgreSQL that is supported."""
 _SETTINGS: dict[str, Any] = {
     "connect_timeout": 10,
-    # A machine that vanishes says nothing: it is noticed within some 15 s, not after minutes.
+    # A machine that vanishes does not close its connections. These settings detect that in about 15 s, not minutes.
     "keepalives_idle": 5,
     "keepalives_interval": 3,
     "keepalives_count": 3,
     "tcp_user_timeout": 15_000,
     "fallback_application_name": "osprotocol",
 }
-"""Unless the URL says something else."""
+"""The defaults of libpq's connection parameters. The URL can override them."""
 _GROWTH_CHECK_S = 0.1
-"""How long a connection waits for answers, in all, between two checks of whether the tables have outgrown its plans."""
+"""The total time spent waiting for the server after which a connection checks if tables have outgrown its plans."""
 _MOST_UNSENT_BYTES = 8 << 20
-"""libpq copies what one round trip sends, and never shrinks that buffer."""
+"""Deferred statements are sent early beyond this size. libpq buffers a whole round trip, and never shrinks that
+buffer."""
 _BEGIN = SqlStatement("BEGIN")
 _COMMIT = SqlStatement("COMMIT")
 _SERVER = "extract(epoch FROM pg_catalog.pg_postmaster_start_time())::pg_catalog.text"
+"""An SQL expression for the server's start time, which identifies the server."""
 _OTHER_SERVER = "osprotocol.the_server_has_changed"
-"""No such setting exists, so reading it fails the transaction."""
+"""The name of a setting that does not exist. A transaction reads it on purpose, to fail if the server has changed."""
 _WHO = f"""
 SELECT pg_backend_pid(), {_SERVER}, pg_is_in_recovery(),
        current_setting('default_transaction_read_only')::boolean
 """
+"""Returns the backend pid, the server's identity, whether it is a standby, and whether sessions default to read-
+only."""
 CANCELLED = (errors.QueryCanceled, errors.LockNotAvailable)
-"""By ``statement_timeout``, ``lock_timeout`` or ``pg_cancel_backend``. The transaction has had no effect."""
+"""The errors from ``statement_timeout``, ``lock_timeout`` and ``pg_cancel_backend``. The transaction had no effect."""
 _STANDBY_WAIT = "SyncRepWaitForLSN"
-"""The server's function that warns of a cancelled wait. The warning has no code, and its text is translated."""
+"""The function in PostgreSQL that warns when a commit's wait for the synchronous standby was cancelled.
+
+The warning is recognized by this source, because it has no error code of its own and its text is localized.
+"""
 _ONLY_READS = "the server is read-only; connect to the primary server"
 _log = logging.getLogger("osprotocol")
 _ADVICE = (
@@ -73,58 +87,66 @@ _ADVICE = (
     ("invalid", "correct the URL"),
     ("too many|connection slots are reserved", "raise max_connections, or use a connection pooler"),
 )
-"""For the reasons of a refusal, the most telling first."""
+"""Patterns for the reason of a failed connection, each with its advice. The most specific come first."""
 _ADVICE_IF_UNLISTED = "check the user and sslmode in the URL, or allow this machine in pg_hba.conf"
+"""The advice if no entry of ``pg_hba.conf`` admits the connection."""
 _ADVICE_IF_UNREACHABLE = "is PostgreSQL running there, and can this machine reach it?"
 _CUT_IN_HANDSHAKE = re.compile("closed the connection unexpectedly|SSL SYSCALL error")
-"""libpq gives the errors of a handshake no code."""
+"""Matches the error of a connection that was lost during its handshake. libpq has no error codes for that phase."""
 
 
 class CutError(psycopg.OperationalError):
-    """The cause of a `StoreError` if the server had answered, and the connection was lost while it was set up."""
+    """The cause of a `StoreError` if the server had responded, and the connection was then lost during its setup."""
 
 
 class _TruthDumper(Int8Dumper):
-    """Truth values are 0 and 1 in our tables."""
+    """Sends booleans as the integers 0 and 1, as our tables store them."""
 
     def dump(self, obj: Any) -> Any:
         return b"1" if obj else b"0"
 
 
 class Connection:
-    """A connection on which each statement is a transaction of its own, unless `begin` is called before.
+    """A connection in autocommit mode: each call is a transaction of its own, unless `begin` was called.
 
-    Every statement runs under the settings of `settings.py`. A session of our own gets them once. Behind a pooler each
-    transaction gets them, in the same round trip: there a session's settings would be lost, and reach other clients.
+    Every statement runs under the settings in `settings.py`. A direct connection applies them to its session once.
+    Behind a pooler, each transaction applies them in the same round trip, because session settings would be lost, and
+    would leak to other clients.
 
-    It never changes its server: if a pooler leads it to another one, it is lost. A commit on it returns only when the
-    synchronous standby has it, even if the server's own wait is cancelled.
+    A connection never changes its server: if a pooler leads it to another one, it counts as lost. A commit returns only
+    when the synchronous standby has it, even if the server's own wait is cancelled.
 
     Args:
-        address: of the database.
-        queries: what may be asked by name.
-        url: another one of the same database.
+        address: the parsed URL of the database.
+        queries: the SQL of the named queries.
+        url: another URL of the same database, to connect to instead.
 
     Attributes:
-        server: tells one server from another, and from itself before it was started again.
-        backend: the server's process for it.
-        is_pooled: a pooler is in between: the next statement may be another session's.
-        replans: it drops its plans when a table has grown. This needs a migrated schema.
-        asked_at: when the statement was sent that has no answer yet, in seconds of `monotonic_s`; else infinity.
+        session: the underlying psycopg connection.
+        shown: the URL without the password, for messages.
+        server: the server's start time, which distinguishes it from other servers, and from itself before a restart.
+        backend: the pid of the server process that handled the first statement.
+        is_pooled: whether a pooler is in between, so that the next transaction may run in another session.
+        replans: whether the connection discards its cached plans when a table has grown. This needs a migrated schema.
+        asked_at: when the statement that awaits its response was sent, on the monotonic clock; infinity if there is
+            none.
     """
 
     def __init__(self, address: Address, queries: Queries, *, url: str | None = None) -> None:
         self.shown = address.shown
         self.asked_at = inf
-        self.is_pooled = True  # until the server says otherwise
+        self.is_pooled = True  # This is the safe assumption until the server has been queried.
         self._queries = queries
         self._mode = "READ COMMITTED"
+        # The deferred statements, which may include BEGIN. They are sent ahead of the next statement.
         self._unsent: list[Dumped] = []
         self._unsent_bytes = 0
         self._keeps_plans = self._waits_for_standby = False
         self.replans, self._waited_s, self._table_sizes = False, 0.0, ""
         self.session = _connect(address, url or address.url)
+        # Behind a pooler, the SQL that makes a transaction fail if it has reached another server.
         self._server_check = ""
+        # The server functions that have sent warnings, among which `_exchange` looks for `_STANDBY_WAIT`.
         warned_by = self._warned_by = set[str | None]()
         self.session.add_notice_handler(lambda notice: warned_by.add(notice.source_function))
         adapters = self.session.adapters
@@ -139,18 +161,22 @@ class Connection:
 
     @contextlib.contextmanager
     def setting_up(self) -> Iterator[None]:
-        """Translate the errors of a block that first uses the connection, and close the connection if there is one."""
+        """Translate the errors of a block that sets the connection up, and close the connection if the block fails.
+
+        If the connection was lost, the `StoreError` gets a `CutError` as its cause, so that callers can try again.
+        """
         try:
             with translated(self.shown):
                 yield
         except BaseException as error:
-            was_cut = self.is_lost
+            was_lost = self.is_lost
             self.close()
-            if was_cut and isinstance(error, StoreError):
+            if was_lost and isinstance(error, StoreError):
                 raise error from CutError(error.detail)
             raise
 
     def _look_at_server(self) -> None:
+        """Reject an unsuitable server, detect a pooler, and apply the settings if the connection is direct."""
         info = self.session.info
         if info.server_version < 10_000 * _OLDEST_SERVER:
             version = info.parameter_status("server_version")
@@ -163,6 +189,7 @@ class Connection:
             raise StoreError(self.shown, _ONLY_READS)
         self.backend: int = backend
         self.server: str = server
+        # A pooler reports a made-up pid in the handshake.
         self.is_pooled = self.backend != info.backend_pid
         if not self.is_pooled:
             self.execute(set_config(REQUIRED | TRANSACTION_DEFAULTS, is_local=False))
@@ -171,48 +198,59 @@ class Connection:
         self._server_check = (
             f", pg_catalog.current_setting(CASE WHEN {_SERVER} <> '{server}' THEN '{_OTHER_SERVER}' END)"
         )
-        if is_read_only:  # only then: a standby rejects it, and a pooler may lead to one during a failover
+        # READ WRITE is added only if needed: a standby rejects it, and a pooler may lead to one during a failover.
+        if is_read_only:
             self._mode += " READ WRITE"
 
     def keep_plans(self) -> None:
-        """Plan each statement once, for a connection on which all of them find a few rows by an index."""
+        """Use cached generic plans from now on. This suits a connection whose statements find a few rows by index.
+
+        Behind a pooler, this has no effect.
+        """
         if not self.is_pooled and not self._keeps_plans:
             self.execute(set_config(KEPT_PLANS, is_local=False))
             self._keeps_plans = self.replans = True
 
     def execute(self, sql: str, arguments: Sequence[object] = ()) -> Result:
-        """Execute one statement of translated SQL."""
+        """Execute one SQL statement as it is, without translating it through `Queries`."""
         return self.execute_all(SqlStatement(sql, arguments))[0]
 
-    def execute_all(self, *calls: SqlStatement) -> list[Result]:
-        """Execute statements in one round trip.
+    def execute_all(self, *statements: SqlStatement) -> list[Result]:
+        """Execute statements in one round trip, and return the result of each.
 
-        Outside a transaction they are one of their own, which is repeated without timeouts if it is cancelled.
+        Outside a transaction they form one of their own, which is repeated without timeouts if the server cancels it.
         """
         if self.in_transaction:
-            return self._exchange(calls)
+            return self._exchange(statements)
         try:
-            return self._alone(calls, {}) if self.is_pooled else self._exchange(calls)
+            return self._alone(statements, {}) if self.is_pooled else self._exchange(statements)
         except CANCELLED as error:
             log_repeat(self.shown, "statement", error)
-            return self._alone(calls, NO_TIMEOUTS)
+            return self._alone(statements, NO_TIMEOUTS)
 
-    def defer(self, *calls: SqlStatement) -> None:
-        """Add statements whose answers nobody needs to a transaction. They go with its next one, and may fail that."""
+    def defer(self, *statements: SqlStatement) -> None:
+        """Queue statements whose results are not needed, beginning a transaction if none is open.
+
+        They are sent with the next statement, whose caller gets the error if one of them fails.
+        """
         self.begin()
-        for dumped in [*map(self._pipeline.dump, calls)]:  # all or none, if an argument is rejected
+        # All are converted first, so that none is queued if an argument is rejected.
+        for dumped in [*map(self._pipeline.dump, statements)]:
             self._unsent.append(dumped)
             _, values, _ = dumped
             self._unsent_bytes += sum(map(len, filter(None, values)))
             if self._unsent_bytes > _MOST_UNSENT_BYTES:
                 self._send_deferred()
 
-    def _exchange(self, calls: Sequence[SqlStatement], optional: int = 0) -> list[Result]:
-        """Send statements after those that were deferred. The last few may be `optional`, and fail."""
-        dumped = [self._pipeline.dump(call) for call in calls]
+    def _exchange(self, statements: Sequence[SqlStatement], optional: int = 0) -> list[Result]:
+        """Send the deferred statements and then `statements` in one round trip, and return the results of the latter.
+
+        The last `optional` statements may fail without an error being raised. Their results are then missing.
+        """
+        dumped = [self._pipeline.dump(statement) for statement in statements]
         deferred, self._unsent, self._unsent_bytes = self._unsent, [], 0
-        is_due = self.replans and self._waited_s >= _GROWTH_CHECK_S and not self.in_transaction
-        if is_due:
+        checks_growth = self.replans and self._waited_s >= _GROWTH_CHECK_S and not self.in_transaction
+        if checks_growth:
             deferred.append(self._pipeline.dump(self.call("replan_if_grown", self._table_sizes)))
         self.asked_at = monotonic_s()
         try:
@@ -220,19 +258,20 @@ class Connection:
         finally:
             self._waited_s += monotonic_s() - self.asked_at
             self.asked_at = inf
-        if is_due and error is None:
+        if checks_growth and error is None:
             self._waited_s, [(self._table_sizes,)] = 0.0, results[len(deferred) - 1].rows
         if isinstance(error, errors.UndefinedObject) and _OTHER_SERVER in str(error):
             self.close()
             raise psycopg.OperationalError("the pooler leads to another server now")
+        # The commit is visible, but its wait for the standby was cancelled. Wait again before reporting success.
         if _STANDBY_WAIT in self._warned_by and not self._waits_for_standby:
             self.wait_for_standby()
-        if error is not None and len(results) < len(deferred) + len(calls) - optional:
+        if error is not None and len(results) < len(deferred) + len(statements) - optional:
             raise error
         return results[len(deferred) :]
 
     def wait_for_standby(self) -> bool:
-        """Wait until the synchronous standby has all visible commits. Return False if there is none.
+        """Wait until the synchronous standby has all visible commits. Return False if there is no such standby.
 
         Raises:
             psycopg.OperationalError: the connection is lost, so those commits are in doubt.
@@ -245,39 +284,46 @@ class Connection:
                     has_standby = bool(self.rows("wait_for_standby"))
                     if _STANDBY_WAIT not in self._warned_by:
                         return has_standby
-        except psycopg.Error as error:  # any other error would say that the commit before has had no effect
+        # Any error is reported as a lost connection. Another kind would imply that the preceding commit had no effect.
+        except psycopg.Error as error:
             self.close()
             raise psycopg.OperationalError(str(error)) from error
         finally:
             self._waits_for_standby = False
 
-    def _alone(self, calls: Sequence[SqlStatement], settings: dict[str, str]) -> list[Result]:
-        """Execute statements in a transaction with these settings, in one round trip."""
+    def _alone(self, statements: Sequence[SqlStatement], settings: dict[str, str]) -> list[Result]:
+        """Execute statements in a transaction of their own with additional settings, all in one round trip."""
         self._unsent = self._opening(self._mode, settings)
         try:
-            return self._exchange([*calls, _COMMIT])[:-1]
+            return self._exchange([*statements, _COMMIT])[:-1]
         except Exception:
             with contextlib.suppress(psycopg.OperationalError):  # the next statement notices a lost connection
                 self.end("ROLLBACK")
             raise
 
-    def commit(self, last: SqlStatement | None, then: SqlStatement | None = None) -> tuple[Result | None, bool]:
-        """Execute the last statement of a transaction, commit, and execute another one, all in one round trip.
+    def commit(
+        self, statement: SqlStatement | None, after_commit: SqlStatement | None = None
+    ) -> tuple[Result | None, bool]:
+        """Execute the last statement of a transaction, commit, and execute `after_commit`, all in one round trip.
 
-        Returns the result of the first, and whether the other was executed: if that fails, the commit stands.
+        Either statement may be None. Returns the result of `statement`, and whether `after_commit` succeeded. If that
+        one fails, the commit stands and no error is raised.
         """
-        if last is not None and then is None and not self.in_transaction:
-            return self.execute(*last), False
-        if last is None and then is None:
+        if statement is not None and after_commit is None and not self.in_transaction:
+            return self.execute(*statement), False
+        if statement is None and after_commit is None:
             self.end("COMMIT")
             return None, False
         self.begin()
-        committing, after = [_COMMIT] if last is None else [last, _COMMIT], [] if then is None else [then]
-        results = self._exchange([*committing, *after], optional=len(after))
-        return None if last is None else results[0], len(results) > len(committing)
+        committing, optional_statements = (
+            [_COMMIT] if statement is None else [statement, _COMMIT],
+            [] if after_commit is None else [after_commit],
+        )
+        results = self._exchange([*committing, *optional_statements], optional=len(optional_statements))
+        return None if statement is None else results[0], len(results) > len(committing)
 
     def run_script(self, sql: str) -> None:
-        """Execute any number of statements without arguments."""
+        """Execute SQL that may have several statements, and has no parameters."""
         self._send_deferred()
         self.session.execute(sql.encode())
 
@@ -286,89 +332,94 @@ class Connection:
             self._exchange(())
 
     def _opening(self, mode: str, settings: dict[str, str]) -> list[Dumped]:
-        """The statements that begin a transaction with these settings, besides the required ones."""
-        local = REQUIRED | settings if self.is_pooled else settings
-        if mode == self._mode and not local:
-            return [self._pipeline.dump(_BEGIN)]  # a session of our own has that mode as its default
+        """Return the statements that begin a transaction with an isolation mode and additional settings.
+
+        Behind a pooler, they also apply the `REQUIRED` settings and check that the server is still the same.
+        """
+        local_settings = REQUIRED | settings if self.is_pooled else settings
+        if mode == self._mode and not local_settings:
+            return [self._pipeline.dump(_BEGIN)]  # A direct connection has that mode as its default.
         opening = [f"BEGIN ISOLATION LEVEL {mode}"]
-        if local:
-            opening.append(set_config(local, is_local=True) + self._server_check)
+        if local_settings:
+            opening.append(set_config(local_settings, is_local=True) + self._server_check)
         return [self._pipeline.dump(SqlStatement(sql)) for sql in opening]
 
     def rows(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
-        """The rows of a named query, or of SQL made by `pages`."""
+        """Return the rows of a named query, or of untranslated SQL such as a list view builds."""
         return self.execute_all(SqlStatement(self._queries[query], arguments))[0].rows
 
     def rows_of_all(self, needs: Iterable[tuple[str, Sequence[object]]]) -> list[list[tuple[Any, ...]]]:
-        """The `rows` of several queries, in one round trip."""
-        return [one.rows for one in self.execute_all(*(self.call(query, *arguments) for query, arguments in needs))]
+        """Return the rows of each of several queries, given with their arguments, in one round trip."""
+        return [
+            result.rows for result in self.execute_all(*(self.call(query, *arguments) for query, arguments in needs))
+        ]
 
     def call(self, query: str, *arguments: object) -> SqlStatement:
-        """A named query, for `execute_all`."""
+        """Return the statement for a named query without executing it, for `execute_all` or `defer`."""
         return SqlStatement(self._queries[query], arguments)
 
     @contextlib.contextmanager
-    def stream(self, query: str, at_once: int) -> Iterator[Iterator[tuple[Any, ...]]]:
+    def stream(self, query: str, batch_size: int) -> Iterator[Iterator[tuple[Any, ...]]]:
         """The rows of a named query, so many at a time; only between `begin` and `end`."""
         self._send_deferred()
         with self.session.cursor("stream") as cursor:
-            cursor.itersize = at_once
+            cursor.itersize = batch_size
             cursor.execute(self._queries[query])
             yield cursor
 
     def change(self, query: str, arguments: Sequence[object]) -> int:
-        """Do what a named query says; gives how many rows it changed."""
+        """Execute a named query that writes, and return how many rows it changed."""
         return self.execute(self._queries[query], arguments).changed
 
     def fill(self, schema: str, table: str, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
-        """Put many rows into a table, as they come."""
+        """Stream rows into a table with ``COPY``."""
         names = sql.SQL(", ").join(map(sql.Identifier, columns))
-        into = sql.SQL("COPY {} ({}) FROM STDIN").format(sql.Identifier(schema, table), names)
+        copy_sql = sql.SQL("COPY {} ({}) FROM STDIN").format(sql.Identifier(schema, table), names)
         self._send_deferred()
-        with self.session.cursor().copy(into) as copying:
+        with self.session.cursor().copy(copy_sql) as copy:
             for row in rows:
-                copying.write_row([one.replace("\0", NO_NUL) if isinstance(one, str) else one for one in row])
+                copy.write_row([value.replace("\0", NO_NUL) if isinstance(value, str) else value for value in row])
 
     @property
     def in_transaction(self) -> bool:
-        """Whether a transaction was begun and has not ended."""
+        """Whether a transaction is open, including one whose ``BEGIN`` is still deferred."""
         is_idle = self._pipeline.is_rolling_back or self.session.pgconn.transaction_status == TransactionStatus.IDLE
         return bool(self._unsent) or not is_idle
 
     def begin(self, settings: dict[str, str] | None = None) -> None:
-        """Let what follows be one transaction, if it is not yet. The server is told with its first statement.
+        """Begin a transaction unless one is open. The ``BEGIN`` is deferred until the first statement.
 
         Args:
-            settings: replace the session's own in this transaction.
+            settings: override the session's settings in this transaction. They are ignored if one is open already.
         """
         if not self.in_transaction:
             self._unsent = self._opening(self._mode, settings or {})
 
     def begin_long(self, *, is_snapshot: bool = False) -> None:
-        """Begin a transaction that no inherited timeout ends, such as a migration or a copy of everything.
+        """Begin a transaction with all timeouts turned off, for work such as a migration or a backup.
 
         Args:
-            is_snapshot: it only reads, and sees the database as of one commit.
+            is_snapshot: whether the transaction is read-only, and sees one snapshot of the database throughout.
         """
         mode = "REPEATABLE READ READ ONLY" if is_snapshot else self._mode
         self._unsent = self._opening(mode, NO_TIMEOUTS | no_session_timeouts(self.session.info.server_version))
 
-    def end(self, how: str) -> None:
-        """``COMMIT`` or ``ROLLBACK`` what was begun."""
-        if how == "ROLLBACK":
+    def end(self, command: str) -> None:
+        """End the open transaction, if there is one, with the `command` ``COMMIT`` or ``ROLLBACK``."""
+        if command == "ROLLBACK":
             self._unsent = []
         if self.in_transaction:
-            self.execute(how)
+            self.execute(command)
 
     def end_snapshot(self) -> None:
-        """End a transaction that has only read, without waiting for the server."""
+        """Roll back a transaction that has only read, without waiting for the server's response."""
         self._unsent = []
         if not self.is_lost and self.in_transaction:
             self._pipeline.roll_back()
 
     @contextlib.contextmanager
     def savepoint(self) -> Iterator[None]:
-        """What is written inside is taken back if it raises."""
+        """Run the block in a savepoint, so that its writes are rolled back if it raises."""
         self.begin()
         self.execute("SAVEPOINT inner_part")
         try:
@@ -382,7 +433,7 @@ class Connection:
 
     @contextlib.contextmanager
     def timeout(self, seconds: float) -> Iterator[None]:
-        """Give the connection up if the server is silent for this long inside."""
+        """Within the block, close the connection and raise an error if the server is silent for `seconds`."""
         self._pipeline.timeout_ms = 1_000 * seconds
         try:
             yield
@@ -390,48 +441,55 @@ class Connection:
             self._pipeline.timeout_ms = None
 
     def notifications(self) -> Iterator[tuple[int, str]]:
-        """Those that have come since the last time, each with the backend that sent it."""
+        """Yield the sender's backend pid and the payload of each notification that has arrived, without blocking."""
         self.session.pgconn.consume_input()
-        while notified := self.session.pgconn.notifies():
-            yield notified.be_pid, notified.extra.decode()
+        while notification := self.session.pgconn.notifies():
+            yield notification.be_pid, notification.extra.decode()
 
     @property
     def is_lost(self) -> bool:
-        """Whether it was cut."""
+        """Whether the connection is closed, by either side."""
         return self.session.closed
 
     def cut(self) -> None:
-        """Let whoever waits for an answer know that none will come. From any thread."""
-        with contextlib.suppress(psycopg.Error, OSError), socket.socket(fileno=os.dup(self.session.fileno())) as way:
-            way.shutdown(socket.SHUT_RDWR)
+        """Shut the socket down, so that a thread that waits for a response gets an error. Any thread may call this."""
+        with (
+            contextlib.suppress(psycopg.Error, OSError),
+            socket.socket(fileno=os.dup(self.session.fileno())) as duplicate,
+        ):
+            duplicate.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
-        """Let go of it; what was begun is taken back."""
+        """Close the connection. The server rolls back an open transaction."""
         with contextlib.suppress(psycopg.Error):
             self.session.close()
 
 
 def _connect(address: Address, url: str) -> psycopg.Connection[Any]:
+    """Open a psycopg connection to `url`, or raise a `StoreError` that has advice and never reveals the password."""
     try:
-        settings = conninfo_to_dict(url)
-    except psycopg.Error as error:  # its text quotes what it could not read
-        only_names = str(error).startswith("invalid URI query parameter") and not address.is_ambiguous
-        problem = _why_not(error) if only_names else f"libpq cannot read the URL; {ESCAPES}"
+        parameters = conninfo_to_dict(url)
+    except psycopg.Error as error:  # libpq's message quotes what it could not parse, which may be the password.
+        quotes_only_a_name = str(error).startswith("invalid URI query parameter") and not address.is_ambiguous
+        problem = _why_not(error) if quotes_only_a_name else f"libpq cannot read the URL; {ESCAPES}"
         raise StoreError(address.shown, problem) from None
     try:
-        where = make_conninfo(**(_SETTINGS | settings | {"client_encoding": "utf8"}))
-        return _open_session(where)
+        conninfo = make_conninfo(**(_SETTINGS | parameters | {"client_encoding": "utf8"}))
+        return _open_session(conninfo)
     except psycopg.Error as error:
         if address.is_ambiguous:
             raise StoreError(address.shown, f"cannot connect, and the URL has an '@' after a '/'; {ESCAPES}") from None
         problem = _why_not(error)
-        if settings.get("password") == "***":
+        if parameters.get("password") == "***":
             problem += " (str() of an SQLAlchemy URL has no password; pass the URL itself)"
         raise StoreError(address.shown, problem) from error
 
 
 def _open_session(conninfo: str) -> psycopg.Connection[Any]:
-    """Connect, and repeat a handshake that was cut. Only once: a proxy without a server behind it cuts them all."""
+    """Connect, and try once more if the connection is lost during the handshake.
+
+    There is only one more try, because a proxy without a server behind it drops every handshake.
+    """
     connect = partial(psycopg.connect, autocommit=True, prepare_threshold=None, cursor_factory=psycopg.RawCursor)
     try:
         return connect(conninfo)
@@ -441,53 +499,54 @@ def _open_session(conninfo: str) -> psycopg.Connection[Any]:
     return connect(conninfo)
 
 
-def log_repeat(shown: str, what: str, error: Exception) -> None:
-    """Tell the operator that the server cancelled a statement or a commit, and that it is repeated."""
+def log_repeat(display_url: str, kind: str, error: Exception) -> None:
+    """Warn that the server cancelled something that will be repeated. `kind` is "statement" or "commit"."""
     reason = str(error).partition("\n")[0]
-    _log.warning("%s: a %s was cancelled (%s); repeating it without timeouts", shown, what, reason)
+    _log.warning("%s: a %s was cancelled (%s); repeating it without timeouts", display_url, kind, reason)
 
 
 def _why_not(error: psycopg.Error) -> str:
-    """Why there is no connection, in one line that says what to do."""
+    """Condense libpq's error about a failed connection into one line with the reason and advice."""
     lines = [line.strip(" -\t") for line in str(error).splitlines() if line.strip()]
-    # libpq reports each of its tries: one for every address, and there with and without TLS.
+    # libpq reports each of its tries: one for every address of the host, and for each with and without TLS.
     failures = [line for line in lines if "failed: " in line or "FATAL" in line] or lines[-1:]
     reasons = [re.split(r"failed: (?:FATAL: +)?", line)[-1] for line in failures]
-    # These only say which tries the server does not accept, and quote names that the patterns must not match.
-    unlisted = [reason for reason in reasons if "pg_hba.conf" in reason]
+    # Rejections by pg_hba.conf only say which tries the server does not accept. They also quote names, which the
+    # patterns must not match.
+    hba_rejections = [reason for reason in reasons if "pg_hba.conf" in reason]
     for pattern, advice in _ADVICE:
         for reason in reasons:
-            if reason not in unlisted and re.search(pattern, reason):
+            if reason not in hba_rejections and re.search(pattern, reason):
                 return f"cannot connect ({reason}); {advice}"
-    advice = _ADVICE_IF_UNLISTED if unlisted else _ADVICE_IF_UNREACHABLE
+    advice = _ADVICE_IF_UNLISTED if hba_rejections else _ADVICE_IF_UNREACHABLE
     return f"cannot connect ({'; '.join(dict.fromkeys(reasons))}); {advice}"
 
 
 @contextlib.contextmanager
-def translated(shown: str) -> Iterator[None]:
-    """PostgreSQL's errors inside as errors of ours."""
+def translated(display_url: str) -> Iterator[None]:
+    """Convert psycopg's errors in the block to osprotocol's, whose messages name the database by `display_url`."""
     try:
         yield
     except psycopg.Error as error:
-        raise failure_of(error, shown) from error
+        raise failure_of(error, display_url) from error
 
 
-def failure_of(error: Exception, shown: str) -> OSProtocolError:
-    """The error of ours that an error is."""
-    told = str(error).splitlines()[0] if str(error) else type(error).__name__
+def failure_of(error: Exception, display_url: str) -> OSProtocolError:
+    """Return the osprotocol error that corresponds to any exception, with advice where there is some."""
+    message = str(error).splitlines()[0] if str(error) else type(error).__name__
     match error:
         case OSProtocolError():
             return error
         case errors.InsufficientPrivilege():
             advice = "ask the owner of the schema to run 'osp migrate --grant ROLE' on this URL"
-            return EngineError(shown, f"{told}; {advice}")
+            return EngineError(display_url, f"{message}; {advice}")
         case errors.UndefinedTable() | errors.InvalidSchemaName():
-            return EngineError(shown, f"{told}; tables of osprotocol are missing, restore a backup")
+            return EngineError(display_url, f"{message}; tables of osprotocol are missing, restore a backup")
         case errors.DiskFull():
-            return StorageFullError(shown, told)
+            return StorageFullError(display_url, message)
         case errors.ReadOnlySqlTransaction():
-            return StoreError(shown, _ONLY_READS)
+            return StoreError(display_url, _ONLY_READS)
         case psycopg.Error():
-            return StoreError(shown, told)
+            return StoreError(display_url, message)
         case _:
-            return StoreError(shown, f"{type(error).__name__}: {error}")
+            return StoreError(display_url, f"{type(error).__name__}: {error}")

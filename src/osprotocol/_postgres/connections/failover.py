@@ -1,4 +1,10 @@
-"""`Failover`: how long a process waits for a server that is gone, or that hangs after another has replaced it."""
+"""Keeps a store working through a restart or failover of the PostgreSQL server.
+
+While a standby takes over, new connections fail for a while, so they are retried. Connections to the former primary may
+hang without an error, so a background thread aborts them once another server has taken over. A server is "behind" if it
+lacks commits that this process has seen. Such a server may be an outdated primary, so it is rejected at first. If no
+better one appears, it is accepted and those commits count as lost.
+"""
 
 from __future__ import annotations
 
@@ -15,23 +21,24 @@ from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.errors import EngineError, StoreError
 
 _RETRY_WINDOW_S: Final = 60.0
-"""How long to reconnect to a server that was reachable, without an error: longer than clusters take to fail over."""
+"""How long to keep reconnecting to a server that was reachable before. Clusters take less time to fail over."""
 _RETRY_EVERY_S: Final = 0.2
 _SLOW_S: Final = 15.0
-"""After this long without a response, check whether another server is the primary now."""
+"""After a connection has waited this long for a response, the thread checks whether there is a new primary."""
 _CHECK_EVERY_S: Final = 2.0
 _BEHIND_S: Final = 10.0
-"""How long to reject a server that lacks commits this process has seen. After that, they count as lost."""
+"""How long to reject a server that lacks commits which this process has seen. After that, they count as lost."""
 
 _log = logging.getLogger("osprotocol")
 
 
 def open_first_connection(connect: Callable[[], Connection], set_up: Callable[[Connection], None]) -> Connection:
-    """Return a new connection on which `set_up` has succeeded. If it is cut, start over within the retry window.
+    """Return a new connection on which `set_up` has succeeded.
 
-    A server that has never answered is reported at once, because the URL is probably wrong.
+    If the connection is lost during the setup, start over for up to `_RETRY_WINDOW_S`. A server that has never
+    responded is reported at once, because the URL is probably wrong.
     """
-    until: float | None = None
+    deadline: float | None = None
     while True:
         connection = None
         try:
@@ -39,12 +46,12 @@ def open_first_connection(connect: Callable[[], Connection], set_up: Callable[[C
             with connection.setting_up():
                 set_up(connection)
         except EngineError as error:
-            was_cut = isinstance(error.__cause__, CutError)
-            if was_cut and until is None:
-                until = monotonic_s() + _RETRY_WINDOW_S
+            was_lost = isinstance(error.__cause__, CutError)
+            if was_lost and deadline is None:
+                deadline = monotonic_s() + _RETRY_WINDOW_S
                 _log.warning("%s; reconnecting for up to %g s", error, _RETRY_WINDOW_S)
-            may_recover = was_cut or connection is None  # another error of `set_up` would only repeat
-            if until is None or not may_recover or monotonic_s() > until:
+            may_recover = was_lost or connection is None  # Any other error of `set_up` would only happen again.
+            if deadline is None or not may_recover or monotonic_s() > deadline:
                 raise
         else:
             return connection
@@ -52,7 +59,7 @@ def open_first_connection(connect: Callable[[], Connection], set_up: Callable[[C
 
 
 class Failover:
-    """Reopens lost connections, and cuts those that hang on a server that is no longer the primary.
+    """Opens a store's connections, and aborts those that hang on a server that is no longer the primary.
 
     Args:
         connect: opens a connection to the current primary.
@@ -67,33 +74,37 @@ class Failover:
         on_new_server: Callable[[Connection], None],
     ) -> None:
         self._on_new_server = on_new_server
+        # The `Connection.server` of the newest connection.
         self._server: str | None = None
         self._switching = threading.Lock()
         self._connect = connect
         self._is_behind = is_behind
+        # Since when new connections have led to a server that is behind; infinity if the last one did not.
         self._behind_since = inf
         self._lock = threading.Lock()
         self._connections: list[Connection] = []
+        # When to stop waiting for the server, because the store is closing.
         self._until = inf
         self._ended = threading.Event()
         threading.Thread(target=self._watch, name="osprotocol-patience", daemon=True).start()
 
     def watched(self, connection: Connection) -> Connection:
-        """Watch a connection, so that it is cut if it hangs, and return it.
+        """Register a new connection, so that it is aborted if it hangs, and return it.
 
-        Connections to another server are cut now: that server may respond again, without the newer commits.
+        Connections to any other server are aborted at once, because that server may respond again without the newer
+        commits.
 
         Raises:
-            StoreError: the connection's own server lacks the newest commits.
+            StoreError: the connection's own server lacks the newest commits, and is still being rejected.
         """
         with translated(connection.shown):
             is_current = self._check_current(connection)
         with self._lock:
-            others = [one for one in self._connections if not one.is_lost]
+            others = [other for other in self._connections if not other.is_lost]
             self._connections = [*others, connection]
-        for one in others:
-            if one.server != connection.server:
-                one.cut()
+        for other in others:
+            if other.server != connection.server:
+                other.cut()
         with self._switching, translated(connection.shown):
             if not is_current or self._server not in (None, connection.server):
                 self._on_new_server(connection)
@@ -101,7 +112,12 @@ class Failover:
         return connection
 
     def _check_current(self, connection: Connection) -> bool:
-        # On the same server, the event was pruned while this process did not listen.
+        """Return whether a connection's server has the newest commits that this process has seen.
+
+        Raises:
+            StoreError: the server is behind, and `_BEHIND_S` has not passed yet. The connection is then closed.
+        """
+        # The same server cannot be behind. If it lacks an event, that was pruned while this process did not listen.
         if connection.server == self._server or not self._is_behind(connection):
             self._behind_since = inf
             return True
@@ -112,17 +128,17 @@ class Failover:
         return False
 
     def connect(self) -> Connection:
-        """Return a watched connection, or raise at once if none can be opened."""
+        """Open and register a connection, or raise at once if that fails."""
         return self.watched(self._connect())
 
     def reconnect(self) -> Connection:
-        """Replace a lost connection, retrying while a standby takes over. Never call it on the event loop."""
-        until = monotonic_s() + _RETRY_WINDOW_S
+        """Open and register a connection, retrying while a standby takes over. Never call this on the event loop."""
+        deadline = monotonic_s() + _RETRY_WINDOW_S
         while True:
             try:
                 return self.connect()
             except EngineError:
-                if monotonic_s() > min(until, self._until):
+                if monotonic_s() > min(deadline, self._until):
                     raise
             self._ended.wait(_RETRY_EVERY_S)
 
@@ -131,21 +147,22 @@ class Failover:
         self._until = monotonic_s() + seconds
 
     def end(self) -> None:
-        """Stop all waiting, and the watching thread."""
+        """Stop all retries, and end the background thread."""
         self._until = 0.0
         self._ended.set()
 
     def _watch(self) -> None:
+        """Regularly abort hanging connections if their server was replaced, or the close timeout has passed."""
         errors = ErrorLog()
         while not self._ended.wait(_CHECK_EVERY_S):
             with errors.guard("cannot check for a failover"):
                 now = monotonic_s()
-                hanging = [one for one in self._connections if now - one.asked_at > _SLOW_S]
+                hanging = [connection for connection in self._connections if now - connection.asked_at > _SLOW_S]
                 if hanging and (now > self._until or self._is_replaced(hanging[0])):
                     for connection in hanging:
                         connection.cut()
 
     def _is_replaced(self, connection: Connection) -> bool:
-        """Return whether another server is the primary. If it is still the same one, it may only be slow."""
+        """Return whether another server, which is not behind, has become the primary. The same one may only be slow."""
         with contextlib.closing(self._connect()) as primary:
             return primary.server != connection.server and not self._is_behind(primary)

@@ -1,6 +1,8 @@
-"""`Pipeline`: several statements and their answers in one round trip.
+"""Sends several SQL statements and reads their results in one round trip, with libpq's pipeline mode.
 
-psycopg has a pipeline mode too. It takes further round trips to begin and end, and several times the processor time.
+psycopg has a pipeline mode too, but it takes further round trips to begin and end, and several times the CPU time. So
+this module drives libpq directly, and uses psycopg only to convert arguments and rows. It also prepares a statement the
+second time that it is sent. Only `Connection` uses a `Pipeline`.
 """
 
 from __future__ import annotations
@@ -14,11 +16,14 @@ from psycopg import errors, pq
 from psycopg.adapt import PyFormat, Transformer
 
 _MOST_PREPARED: Final = 500
-"""Lists make their own SQL, in many forms. Beyond so many, statements are planned each time."""
+"""How many different statements a connection tracks for preparing. Further ones are planned each time.
+
+The limit is needed because list views build their own SQL, in many variants.
+"""
 _ROWS, _DONE, _END = pq.ExecStatus.TUPLES_OK, pq.ExecStatus.COMMAND_OK, pq.ExecStatus.PIPELINE_SYNC
 _FAILED = pq.ExecStatus.FATAL_ERROR
 _Form = tuple[str, tuple[int, ...]]
-"""SQL, and the types of its arguments."""
+"""The SQL of a statement and the type OIDs of its arguments, which together identify a prepared statement."""
 
 
 class SqlStatement(NamedTuple):
@@ -33,85 +38,98 @@ class Binary(list[bytes | None]):
 
 
 Dumped = tuple[_Form, Sequence[Any], Sequence[int] | None]
-"""A statement as it is sent: with the bytes of its arguments, and their formats."""
+"""A statement that is ready to be sent: its `_Form`, the bytes of its arguments, and their formats (1 for binary)."""
 
 
 class Result(NamedTuple):
-    """What a statement returned, and how many rows it changed."""
+    """The rows that a statement returned, and how many rows it returned or changed."""
 
     rows: list[tuple[Any, ...]]
     changed: int
 
 
 class Pipeline:
-    """Sends statements on a connection of psycopg, which converts arguments and rows.
+    """Sends batches of statements on a psycopg connection.
 
     Attributes:
-        prepares: whether a statement that is sent a second time is kept in the session.
-        timeout_ms: how long to wait for an answer; None for no limit.
-        is_rolling_back: the answer to `roll_back` is still unread.
+        prepares: whether a statement is prepared when it is sent a second time. This stays False behind a pooler.
+        timeout_ms: how long to wait for a response; None for no limit.
+        is_rolling_back: whether the response to `roll_back` is still unread.
     """
 
     def __init__(self, session: psycopg.Connection[Any]) -> None:
         self._wire = session.pgconn
         self._converter = Transformer(session)
+        # The name of each prepared statement. None marks a statement that is prepared when it is next sent.
         self._names: dict[_Form, bytes | None] = {}
         self._prepared = 0
         self.prepares = self.is_rolling_back = False
         self.timeout_ms: float | None = None
 
     def exchange(self, statements: Sequence[Dumped]) -> tuple[list[Result], psycopg.Error | None]:
-        """The results of the statements up to the first that fails, and its error. Those after it are not executed.
+        """Execute statements in one round trip. Return their results up to the first that fails, and its error or None.
+
+        The statements after a failed one are not executed.
 
         Raises:
             psycopg.OperationalError: the connection is lost.
         """
-        wire = self._wire
-        wire.enter_pipeline_mode()
+        pgconn = self._wire
+        pgconn.enter_pipeline_mode()
         try:
-            if not self.prepares:  # a pooler may give our session away in the middle of what follows a rollback
+            # A pooler may give our session away after a rollback, in the middle of the statements that follow it. So
+            # the rollback must finish first.
+            if not self.prepares:
                 self._finish_rollback()
-            expected = [answer for statement in statements for answer in self._send(*statement)]
-            wire.pipeline_sync()
+            expected = [response for statement in statements for response in self._send(*statement)]
+            pgconn.pipeline_sync()
             self._finish_rollback()
-            answers = self._receive()
-            wire.exit_pipeline_mode()
+            responses = self._receive()
+            pgconn.exit_pipeline_mode()
         except BaseException:
-            wire.finish()  # answers that nobody reads would be taken for those of the next statements
+            # Close the connection, because unread responses would be mistaken for those of the next statements.
+            pgconn.finish()
             raise
         results: list[Result] = []
-        for number, (prepared, answer) in enumerate(zip(expected, answers, strict=False)):
-            if answer.status not in (_ROWS, _DONE):
-                self._names |= dict.fromkeys(filter(None, expected[number:]))  # the server has skipped those
-                return results, errors.error_from_result(answer)
+        for index, (prepared, form) in enumerate(zip(expected, responses, strict=False)):
+            if form.status not in (_ROWS, _DONE):
+                # The server has skipped the remaining statements, so those that were to be prepared are not.
+                self._names |= dict.fromkeys(filter(None, expected[index:]))
+                return results, errors.error_from_result(form)
             if prepared is None:
-                results.append(self._loaded(answer))
-        if len(answers) > len(expected):  # the last statement has failed at its commit
-            return results[:-1], errors.error_from_result(answers[-1])
+                results.append(self._loaded(form))
+        # An extra response is the error of the implicit commit, which counts as a failure of the last statement.
+        if len(responses) > len(expected):
+            return results[:-1], errors.error_from_result(responses[-1])
         return results, None
 
     def roll_back(self) -> None:
-        """Send ``ROLLBACK`` now, and leave its answer to the next `exchange`."""
+        """Send ``ROLLBACK`` without waiting. The next `exchange` reads the response."""
         self._wire.enter_pipeline_mode()
         self._wire.send_query_params(b"ROLLBACK", None)
         self._wire.pipeline_sync()
         self.is_rolling_back = True
 
     def _finish_rollback(self) -> None:
+        """Read the response to `roll_back` if it is still unread."""
         is_unread, self.is_rolling_back = self.is_rolling_back, False
-        if is_unread and (answer := self._receive()[0]).status != _DONE:
-            raise psycopg.OperationalError(str(errors.error_from_result(answer)))
+        if is_unread and (response := self._receive()[0]).status != _DONE:
+            raise psycopg.OperationalError(str(errors.error_from_result(response)))
 
-    def dump(self, call: SqlStatement) -> Dumped:
-        """Convert the arguments of a statement."""
-        if isinstance(call.arguments, Binary) or not call.arguments:
-            return (call.sql, ()), call.arguments, [1] * len(call.arguments)
+    def dump(self, statement: SqlStatement) -> Dumped:
+        """Convert the arguments of a statement to bytes, so that it can be passed to `exchange`."""
+        if isinstance(statement.arguments, Binary) or not statement.arguments:
+            return (statement.sql, ()), statement.arguments, [1] * len(statement.arguments)
         converter = self._converter
-        values = converter.dump_sequence(call.arguments, [PyFormat.AUTO] * len(call.arguments))
-        return (call.sql, converter.types or ()), values, converter.formats
+        values = converter.dump_sequence(statement.arguments, [PyFormat.AUTO] * len(statement.arguments))
+        return (statement.sql, converter.types or ()), values, converter.formats
 
     def _send(self, form: _Form, values: Sequence[Any], formats: Sequence[int] | None) -> tuple[_Form | None, ...]:
-        """Queue a statement. Returns its answers to come: a form that is prepared, or None for the result."""
+        """Queue a statement, preparing it first if it has been sent before.
+
+        Returns one entry for each response to expect: `form` for the response to a prepare, and None for the
+        statement's result.
+        """
         name, values = self._names.get(form), list(values)  # psycopg 3.2 takes no other sequence
         if name is not None:
             self._wire.send_query_prepared(name, values, formats)
@@ -129,36 +147,43 @@ class Pipeline:
         return (None,)
 
     def _receive(self) -> list[pq.abc.PGresult]:
-        wire, waiting = self._wire, select.poll()
-        answers: list[pq.abc.PGresult] = []
+        """Flush the queued statements, and return the server's responses up to the next sync point."""
+        pgconn, poller = self._wire, select.poll()
+        responses: list[pq.abc.PGresult] = []
         try:
-            while wire.flush():
-                waiting.register(wire.socket, select.POLLIN | select.POLLOUT)
-                waiting.poll()
-                wire.consume_input()
-            waiting.register(wire.socket, select.POLLIN)
+            # Keep reading while sending, because both sides could otherwise block on full buffers.
+            while pgconn.flush():
+                poller.register(pgconn.socket, select.POLLIN | select.POLLOUT)
+                poller.poll()
+                pgconn.consume_input()
+            poller.register(pgconn.socket, select.POLLIN)
             while True:
-                while wire.is_busy():
-                    if not waiting.poll(self.timeout_ms):
+                while pgconn.is_busy():
+                    if not poller.poll(self.timeout_ms):
                         raise psycopg.OperationalError("the server does not answer")
-                    wire.consume_input()
-                answer = wire.get_result()
-                if answer is not None and answer.status == _END:
-                    return answers
-                if answer is not None:
-                    answers.append(answer)
-                if wire.status == pq.ConnStatus.BAD:
+                    pgconn.consume_input()
+                response = pgconn.get_result()
+                if response is not None and response.status == _END:
+                    return responses
+                if response is not None:
+                    responses.append(response)
+                if pgconn.status == pq.ConnStatus.BAD:
                     raise psycopg.OperationalError("the connection is lost")
         except psycopg.OperationalError as lost:
-            # A server that ends the session says why.
-            told = next((one for one in answers if one.status == _FAILED), None)
-            raise lost if told is None else psycopg.OperationalError(str(errors.error_from_result(told))) from None
+            # A server that ends the session first sends an error with the reason, which is more useful.
+            fatal_response = next((received for received in responses if received.status == _FAILED), None)
+            raise (
+                lost
+                if fatal_response is None
+                else psycopg.OperationalError(str(errors.error_from_result(fatal_response)))
+            ) from None
 
-    def _loaded(self, answer: pq.abc.PGresult) -> Result:
-        if not answer.ntuples:
-            return Result([], answer.command_tuples or 0)
-        self._converter.set_pgresult(answer)
+    def _loaded(self, response: pq.abc.PGresult) -> Result:
+        """Convert a successful response to a `Result`."""
+        if not response.ntuples:
+            return Result([], response.command_tuples or 0)
+        self._converter.set_pgresult(response)
         try:
-            return Result(self._converter.load_rows(0, answer.ntuples, tuple), answer.ntuples)
+            return Result(self._converter.load_rows(0, response.ntuples, tuple), response.ntuples)
         finally:
             self._converter.set_pgresult(None)

@@ -1,8 +1,8 @@
-"""`Replication`: waits until the synchronous standby has the rows that were read.
+"""Waits until the synchronous standby has the rows that were read, so that a failover cannot take them back.
 
-A commit is visible without being replicated if its wait for the standby was cancelled or terminated, or if the primary
-has restarted. The log is replicated in order, so any later commit that does wait covers it. Code that acts on rows
-without committing anything must call `Replication.confirm`.
+A commit can be visible without being replicated if its wait for the standby was cancelled or terminated, or if the
+primary has restarted. The write-ahead log is replicated in order, so any later commit that does wait covers it. Code
+that acts on rows without committing anything must call `Replication.confirm` instead.
 """
 
 from __future__ import annotations
@@ -13,13 +13,16 @@ from osprotocol._foundation.clock import monotonic_s
 from osprotocol._postgres.connections.connection import Connection
 
 _TRUSTED_S: Final = 3.0
-"""How long we rely on having seen no synchronous standby: a reload can add one. Each heartbeat looks again."""
+"""How long to rely on having seen no synchronous standby.
+
+Reloading the server's configuration can add one. Each heartbeat checks again.
+"""
 
 
 class _WithoutStandby(NamedTuple):
-    """The server that had no synchronous standby when this process last looked."""
+    """The server that had no synchronous standby when this process last checked."""
 
-    server: str  # as in `Connection`; empty if it had a standby
+    server: str  # as `Connection.server`; empty if the server had a standby
     seen_at_s: float  # on the monotonic clock
 
 
@@ -30,11 +33,14 @@ class Replication:
         self._without_standby = _WithoutStandby("", 0.0)
 
     def note(self, connection: Connection, has_standby: bool) -> None:
-        """Record whether the server of a connection has a synchronous standby now."""
+        """Record whether the server of a connection currently has a synchronous standby."""
         self._without_standby = _WithoutStandby("" if has_standby else connection.server, monotonic_s())
 
     def confirm(self, connection: Connection) -> None:
-        """Wait until all that a connection has read is as durable as a commit. It must not be in a transaction."""
+        """Wait until everything that a connection has read is as durable as a commit.
+
+        The connection must not be in a transaction.
+        """
         server, seen_at = self._without_standby
         if server != connection.server or monotonic_s() - seen_at > _TRUSTED_S:
             self.note(connection, connection.wait_for_standby())

@@ -1,4 +1,9 @@
-"""The session settings that our SQL relies on, whatever the server, the database, the role or the URL says."""
+"""The PostgreSQL settings that osprotocol's SQL relies on.
+
+The server, the database, the role and the URL can each change a session's defaults, for the sake of other applications.
+So `Connection` applies these settings itself: once for the session on a direct connection, and for each transaction
+behind a pooler.
+"""
 
 from __future__ import annotations
 
@@ -7,11 +12,13 @@ from typing import Final
 
 IDLE_TIMEOUT: Final = "idle_in_transaction_session_timeout"
 _IDLE_S: Final = 5
-"""How long a frozen or disconnected process keeps the locks of its transaction.
+"""How long a frozen or disconnected process keeps the locks of its open transaction.
 
-A worker that waits for them may send no heartbeat meanwhile, so this is well below the time in which it counts as dead.
+A worker that waits for those locks may send no heartbeat meanwhile, so this is well below the time after which that
+worker would count as dead.
 """
 _LONGEST_IDLE_S: Final = 3_600
+"""The upper bound for `idle_timeout_after`."""
 REQUIRED: Final = {
     IDLE_TIMEOUT: f"{_IDLE_S}s",
     "search_path": "pg_catalog, pg_temp",  # our own names are qualified, and nothing may shadow a built-in one
@@ -22,36 +29,45 @@ REQUIRED: Final = {
     "transform_null_equals": "off",
     "bytea_output": "hex",
     "extra_float_digits": "1",
-    # It cannot stop at a LIMIT, and never marks the dead entries of an index, which a queue is full of.
+    # A bitmap scan cannot stop at a LIMIT, and never marks the dead entries of an index, which a queue is full of.
     "enable_bitmapscan": "off",
-    "enable_seqscan": "off",  # the statistics may be from before a burst
-    "jit": "off",  # tables without an index now seem costly enough to compile for
-    "client_min_messages": "warning",  # only a warning says that a commit has not waited for the standby
+    "enable_seqscan": "off",  # The statistics may date from before a burst, when the tables were small.
+    "jit": "off",  # With sequential scans off, queries on tables without an index look costly enough to be compiled.
+    "client_min_messages": "warning",  # Only a warning reveals that a commit has not waited for the standby.
 }
+"""The settings under which every statement runs."""
 TRANSACTION_DEFAULTS: Final = {
     # A statement that follows a lock must see what the previous holder committed.
     "default_transaction_isolation": "read committed",
     "default_transaction_read_only": "off",
 }
-"""For a session of our own. Behind a pooler, ``BEGIN`` says the same."""
+"""Further settings for a direct connection. Behind a pooler, each ``BEGIN`` specifies the same instead."""
 KEPT_PLANS: Final = {"plan_cache_mode": "force_generic_plan"}
-"""To plan a commit or a claim takes longer than to execute it."""
+"""Makes prepared statements reuse their plans, because planning a commit or a claim takes longer than executing it."""
 NO_TIMEOUTS: Final = {"statement_timeout": "0", "lock_timeout": "0"}
-"""For work that a timeout has cancelled once, or that cannot be repeated."""
+"""The settings for work that a timeout has already cancelled once, or that cannot be repeated."""
 
 
 def idle_timeout_after(seconds: float) -> dict[str, str]:
-    """Give more time to a commit that lost its session after so long: it may be slow every time, and not frozen."""
+    """Return the settings for the next try of a commit that lost its session after `seconds`.
+
+    If the idle timeout may have been the cause, it is raised to twice that time, because the commit may be slow every
+    time and not frozen. Otherwise the result is empty.
+    """
     return {IDLE_TIMEOUT: f"{min(2 * seconds, _LONGEST_IDLE_S):.0f}s"} if seconds >= _IDLE_S else {}
 
 
 def no_session_timeouts(server_version: int) -> dict[str, str]:
-    """Turn off the timeouts that end a session in the middle of a long transaction."""
+    """Return the settings that turn off the timeouts which would end a session during a long transaction."""
+    # Only PostgreSQL 17 and later have transaction_timeout.
     names = [IDLE_TIMEOUT, *(["transaction_timeout"] if server_version >= 170_000 else [])]
     return dict.fromkeys(names, "0")
 
 
 def set_config(settings: Mapping[str, str], *, is_local: bool) -> str:
-    """One statement that applies settings to the current transaction if `is_local`, else to the session."""
+    """Return one statement that applies settings to the current transaction if `is_local`, or else to the session.
+
+    Names and values are not escaped, so they must never come from users.
+    """
     calls = (f"pg_catalog.set_config('{name}', '{value}', {is_local})" for name, value in settings.items())
     return f"SELECT {', '.join(calls)}"

@@ -1,4 +1,9 @@
-"""`WriteConnections`: the connections on which a process commits."""
+"""The small pool of connections on which a process commits.
+
+Normally only the writer's thread commits, on one connection. The blocking client also commits starts on the
+application's own thread, and a second connection is opened if both commit at the same time. The pool has no lock, and
+relies on the atomic operations of `deque` and `set` instead.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +15,15 @@ from osprotocol._foundation.clock import monotonic_s
 from osprotocol._postgres.connections.connection import Connection
 
 _IDLE_S = 3.0
+"""How long a spare connection may be idle before `close_spare` closes it."""
 
 
 class WriteConnections:
-    """A pool without a lock. It has one connection, and a second while the writer and a blocking caller both commit.
+    """A pool that opens connections on demand. Any thread may use it.
 
     Args:
         first: an open connection.
-        connect: opens another.
+        connect: opens another connection.
     """
 
     def __init__(self, first: Connection, connect: Callable[[], Connection]) -> None:
@@ -27,11 +33,16 @@ class WriteConnections:
         self._is_closed = False
 
     def backends(self) -> set[int]:
-        """Return the server processes whose notifications are this process's own."""
-        return {one.backend for one in self._opened.copy() if not (one.is_pooled or one.is_lost)}
+        """Return the backend pids of the open connections, by which the listener recognizes our own notifications.
+
+        Connections through a pooler are left out, because their backends also serve other processes.
+        """
+        return {
+            connection.backend for connection in self._opened.copy() if not (connection.is_pooled or connection.is_lost)
+        }
 
     def take_idle(self) -> Connection | None:
-        """Take the connection that was used last, if any is idle."""
+        """Take the most recently used idle connection; None if there is none."""
         with suppress(IndexError):
             while True:
                 connection, _ = self._idle.pop()
@@ -43,12 +54,12 @@ class WriteConnections:
         """Take an idle connection, or open one."""
         connection = self.take_idle()
         if connection is None:
-            self._opened -= {one for one in self._opened.copy() if one.is_lost}
+            self._opened -= {opened for opened in self._opened.copy() if opened.is_lost}
             self._opened.add(connection := self._connect())
         return connection
 
     def give_back(self, connection: Connection) -> None:
-        """Return a connection. One that is still in a transaction, as after an interrupt, is closed."""
+        """Return a connection to the pool. If it is still in a transaction, as after an interrupt, it is closed."""
         if connection.in_transaction:
             connection.close()
         self._idle.append((connection, monotonic_s()))
@@ -56,7 +67,7 @@ class WriteConnections:
             self.close()
 
     def close_spare(self) -> None:
-        """Close a second connection that has been idle for a while."""
+        """Close the longest-idle connection if it has been idle for a while and another is idle too."""
         with suppress(IndexError):
             _, idle_since_s = self._idle[0]
             if len(self._idle) > 1 and monotonic_s() - idle_since_s > _IDLE_S:
