@@ -62,7 +62,7 @@ class OutdatedError(Exception):
 
 
 class WrongAssumptionError(Exception):
-    """`rare_keys` or `assume_ready` was wrong, so nothing was written, and the batch is decided again."""
+    """The assumption of `rare_keys` or `assume_ready` was wrong, so nothing was written and the batch is repeated."""
 
 
 class _Work(NamedTuple):
@@ -306,7 +306,11 @@ class PostgresTransaction(Transaction):
         return keys
 
     def _assume_no_rows(self, query: str, *arguments: str) -> bool:
-        """Let the commit write nothing if a query has rows. Return False if it cannot be made conditional."""
+        """Make a query the guard of the commit, so that nothing is written if it finds rows.
+
+        Returns False if that is not possible. A commit has at most one guard, and the guard covers only
+        `last_statement`, so there must be no other writes.
+        """
         is_single_statement = not (self._reads.has_writes or self._has_large or self._audit)
         if not self.may_assume or not is_single_statement or self._unless is not None:
             return False
@@ -314,6 +318,7 @@ class PostgresTransaction(Transaction):
         return True
 
     def assume_ready(self, predicted: RunState) -> bool:
+        """Treat a predicted state as loaded, so that its claim needs no read. Return False if that is not possible."""
         if self._operations > 1 or self.connection.in_transaction or self.get(predicted.key) is not None:
             return False  # Other operations must not see the prediction, nor be repeated if it is wrong.
         if not self._assume_no_rows(*check_of(predicted, self.now)):
@@ -337,7 +342,7 @@ class PostgresTransaction(Transaction):
         return result
 
     def identify_predicted(self, rows: list[tuple[Any, ...]]) -> None:
-        """Complete the predicted run, once its claim is committed, from the rows of ``identity_of_run``."""
+        """Replace the predicted run's placeholders with the row of ``identity_of_run``, once its claim is committed."""
         if not rows:
             raise OutdatedError()  # The run was deleted after the claim.
         [(key, run)] = self._runs.items()

@@ -360,7 +360,7 @@ class Connection:
 
     @contextlib.contextmanager
     def stream(self, query: str, batch_size: int) -> Iterator[Iterator[tuple[Any, ...]]]:
-        """The rows of a named query, so many at a time; only between `begin` and `end`."""
+        """Provide an iterator over the rows of a named query. Its server-side cursor needs an open transaction."""
         self._send_deferred()
         with self.session.cursor("stream") as cursor:
             cursor.itersize = batch_size

@@ -34,7 +34,7 @@ class SqlStatement(NamedTuple):
 
 
 class Binary(list[bytes | None]):
-    """Arguments that need no conversion: they are in the binary form of the types that the SQL casts them to."""
+    """Arguments that are already in the binary format of the types to which the SQL casts them."""
 
 
 Dumped = tuple[_Form, Sequence[Any], Sequence[int] | None]

@@ -59,16 +59,16 @@ def _statement(group: list[Need]) -> Need:
 
 
 @cache
-def _for_each(query: str, argument_count: int) -> str:
+def _for_each(query: str, width: int) -> str:
     """Return SQL that runs a named query once for each element of its argument arrays, as a lateral join.
 
-    ``OFFSET 0`` keeps the planner from flattening the subquery, so that each iteration keeps the query's own plan and
-    order.
+    `width` is the number of the query's arguments. ``OFFSET 0`` keeps the planner from flattening the subquery, so that
+    each iteration keeps the query's own plan and order.
     """
     count = itertools.count(1)
     inner = re.sub(r"\?(\d*)", lambda match: f"given.a{match[1] or next(count)}", QUERIES[query])
-    names = ", ".join(f"a{number}" for number in range(1, argument_count + 1))
+    names = ", ".join(f"a{number}" for number in range(1, width + 1))
     return (
-        f"SELECT given.turn, found.* FROM unnest({', '.join('?' * argument_count)}) WITH ORDINALITY AS given ({names}, turn), "  # noqa: S608 - fixed
+        f"SELECT given.turn, found.* FROM unnest({', '.join('?' * width)}) WITH ORDINALITY AS given ({names}, turn), "  # noqa: S608 - fixed
         f"LATERAL (SELECT * FROM ({inner}) AS one OFFSET 0) AS found"
     )

@@ -46,7 +46,7 @@ class Horizon(NamedTuple):
         return min([self.last, *self.floor_by_writer.values()])
 
     def next(self, connection: Connection) -> Horizon:
-        """Look again. The connection must not be in a transaction."""
+        """Query the server, and return the next horizon. The connection must not be in a transaction."""
         # Another server may reuse ids, so the previous horizon says nothing about it.
         previous = self if connection.server == self.server else UNKNOWN
         [(last, writers)] = connection.rows("horizon", (previous.settled,))
