@@ -24,7 +24,7 @@ import psycopg
 from osprotocol import Client, Context, connect, workflow
 from osprotocol._engine.views.lists import RequestPage, RunPage
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS
-from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.address import parse_address
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.connections.replication import Replication
 from osprotocol._postgres.queries import DIALECT, Queries
@@ -118,16 +118,18 @@ class _Explaining(PostgresReader):
     """Prints how the server finds what is asked."""
 
     def _query(self, needs: list[Need]) -> list[list[tuple[Any, ...]]]:
-        queries = self._connected()._queries
+        queries = self._ensure_connected()._queries
         for plan in super()._query([(f"EXPLAIN (ANALYZE, COSTS OFF) {queries[name]}", given) for name, given in needs]):
             print("\n".join(f"    {line[:_WIDTH]}" for (line,) in plan))
         return super()._query(needs)
 
 
 def _explain(url: str) -> None:
-    address = read_address(url)
+    address = parse_address(url)
     queries = Queries(address.schema)
-    reading = _Explaining(address.shown, lambda: Connection(address, queries), Watermark(), Replication(), lambda: None)
+    reading = _Explaining(
+        address.display_url, lambda: Connection(address, queries), Watermark(), Replication(), lambda: None
+    )
     print("\nclaim:\n")
     reading.rows("ready_runs", ('["quick"]', 0, 0, "[]", 100, "null", '["quick"]'))
     pages: dict[str, RunPage | RequestPage] = {

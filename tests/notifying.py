@@ -83,7 +83,7 @@ class Office:
     async def beat(self) -> None:
         """Write the worker's heartbeat. That follows real time, so after a jump the worker seems to be blocked."""
         if self.engine.store.owned.worker_key is not None:
-            self.engine._membership._beat()
+            self.engine._membership._send_heartbeat()
             await self.engine.writer.drain()
 
     async def look(self) -> list[str]:

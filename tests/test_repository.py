@@ -123,7 +123,7 @@ DOORS = {
 
 # Fields whose owner is not in the file of their class: those of `Branch` and `Wait`, and of `Scope`.
 OWNED_ELSEWHERE = {
-    "core/scheduler.py": ("task", "wait", "step", "is_foreign", "position", "is_queued"),
+    "core/scheduler.py": ("task", "wait", "step", "is_in_foreign_await", "position", "is_queued"),
     "calls/identity.py": ("parts_read",),
     "calls/captured_state.py": ("parts_read",),
 }

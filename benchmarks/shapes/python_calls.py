@@ -26,7 +26,7 @@ async def ask(ctx: Context) -> str:
 
 
 async def measure(setting: Setting) -> list[Row]:
-    writer._QUICK_COMMIT_S = 1e6  # Or the size of a commit would depend on how much counting slows it.
+    writer._MAX_BLOCKING_S = 1e6  # Or the size of a commit would depend on how much counting slows it.
     threading.setprofile(_count)
     async with connect(setting.new_database()):
         _, *rounds = [await _round() for _ in range(setting.rounds + 1)]  # The first fills caches.

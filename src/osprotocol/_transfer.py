@@ -11,14 +11,14 @@ from typing import Any
 from osprotocol._foundation.platform import system
 from osprotocol._postgres.connections.address import Address
 from osprotocol._postgres.connections.connection import Connection
-from osprotocol._postgres.connections.connection import translated as server_errors
-from osprotocol._postgres.migrations import SCHEMA_VERSION, version_of
+from osprotocol._postgres.connections.connection import translating_errors as server_errors
+from osprotocol._postgres.migrations import SCHEMA_VERSION, read_schema_version
 from osprotocol._postgres.migrations import migrate as prepare_schema
 from osprotocol._postgres.queries import Queries
-from osprotocol._sqlite.backup import partial_file_for
-from osprotocol._sqlite.database import MOVED, give_up, open_alone, open_connection, tables_of
+from osprotocol._sqlite.backup import create_partial_file
+from osprotocol._sqlite.database import MOVED_VERSION, close_quietly, open_connection, open_exclusive, tables_of
 from osprotocol._sqlite.database import migrate as prepare_file
-from osprotocol._sqlite.database import translated as file_errors
+from osprotocol._sqlite.database import translate_errors as file_errors
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._store.queries import DEATHS
 from osprotocol._store.restore import mark_as_backup
@@ -53,9 +53,9 @@ def move(path: Path, address: Address) -> int:
     """
     with contextlib.ExitStack() as stack:
         stack.enter_context(file_errors(path))
-        file = open_alone(path)
-        stack.callback(give_up, file)
-        stack.enter_context(server_errors(address.shown))
+        file = open_exclusive(path)
+        stack.callback(close_quietly, file)
+        stack.enter_context(server_errors(address.display_url))
         server = stack.enter_context(contextlib.closing(Connection(address, Queries(address.schema))))
         prepare_schema(server, address)
         # Whoever works on after an interrupted move, on either side, changes what would be compared here.
@@ -64,13 +64,13 @@ def move(path: Path, address: Address) -> int:
         if server.rows("find_setting", ("moved-from",)) != [(mark,)]:
             _check_empty(server, address)
             for table, columns in _copied(tables_of(file)):
-                server.fill(address.schema, table, columns, file.execute(_all_of(table, columns)))
+                server.copy_rows(address.schema, table, columns, file.execute(_all_of(table, columns)))
             _count_on(server, address)
-            server.change("put_setting", ("moved-from", mark))
+            server.execute_write("put_setting", ("moved-from", mark))
             server.end("COMMIT")
         file.execute("BEGIN IMMEDIATE")
-        file.execute(QUERIES["put_setting"], ("moved-to", address.shown))
-        file.execute(f"PRAGMA user_version = {MOVED}; COMMIT")
+        file.execute(QUERIES["put_setting"], ("moved-to", address.display_url))
+        file.execute(f"PRAGMA user_version = {MOVED_VERSION}; COMMIT")
         return int(file.execute("SELECT count(*) FROM runs").get)
 
 
@@ -79,7 +79,7 @@ def _check_empty(server: Connection, address: Address) -> None:
         [(count,)] = server.rows(f"SELECT count(*) FROM {table}")  # noqa: S608 - fixed names
         if count:
             problem = f"schema {address.schema} already has {count} {table}; use an empty schema with ?schema=NAME"
-            raise EngineError(address.shown, problem)
+            raise EngineError(address.display_url, problem)
 
 
 def _copied(tables: Tables) -> Tables:
@@ -104,14 +104,16 @@ def save(address: Address, target: Path, now: int) -> None:
     Raises:
         ReadOnlyError: the file exists already or cannot be written.
     """
-    partial = partial_file_for(target)
+    partial = create_partial_file(target)
     with file_errors(target), contextlib.closing(open_connection(partial, "off")) as file:
         prepare_file(file, partial)
         with file:
             for table, columns, rows in _everything(address, tables_of(file)):
                 places = ", ".join("?" * len(columns))
                 file.executemany(f"INSERT INTO {table} ({', '.join(columns)}) VALUES ({places})", rows)  # noqa: S608
-            mark_as_backup(lambda name, *values: file.execute(QUERIES[name], values).fetchall(), address.shown, now)
+            mark_as_backup(
+                lambda name, *values: file.execute(QUERIES[name], values).fetchall(), address.display_url, now
+            )
         file.execute("PRAGMA journal_mode = DELETE")
     with partial.open("rb") as written:
         os.fsync(written.fileno())
@@ -120,9 +122,9 @@ def save(address: Address, target: Path, now: int) -> None:
 
 
 def _everything(address: Address, tables: Tables) -> Iterator[tuple[str, list[str], Iterator[tuple[Any, ...]]]]:
-    with server_errors(address.shown), contextlib.closing(Connection(address, Queries(address.schema))) as server:
+    with server_errors(address.display_url), contextlib.closing(Connection(address, Queries(address.schema))) as server:
         server.begin_long(is_snapshot=True)
-        if version_of(server, address) < SCHEMA_VERSION:  # `osp check` reads a schema without upgrading it
+        if read_schema_version(server, address) < SCHEMA_VERSION:  # `osp check` reads a schema without upgrading it
             known = dict(server.execute(_COLUMNS, (f'"{address.schema}"',)).rows)
             tables = [
                 (name, [one for one in columns if one in known[name]]) for name, columns in tables if name in known

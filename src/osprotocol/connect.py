@@ -193,7 +193,7 @@ def connect_hooked(
         engine.worker.claimer.selected = selected
         if rotates_queues and served is not None:
             engine.worker.claimer.rotation = QueueRotation(served)
-        engine.worker.processes.target, engine.worker.processes.recycle = client._target, recycle
+        engine.worker.processes.target, engine.worker.processes.max_calls_per_process = client._target, recycle
         engine.worker.stores_schedules = purpose == "service"
         engine.reporter.watches_queues = purpose == "one-off"
         if url is not None:
@@ -274,11 +274,11 @@ def _backend_of(address: str | None, here: Path) -> tuple[str, Path, Backend, Cl
     if address is not None and is_postgres(address):
         from osprotocol._postgres.backend import PostgresBackend
         from osprotocol._postgres.clock import ServerClock
-        from osprotocol._postgres.connections.address import read_address
+        from osprotocol._postgres.connections.address import parse_address
         from osprotocol._transfer import save
 
-        there = read_address(address)
-        return there.shown, Path(), PostgresBackend(there, save), ServerClock()
+        there = parse_address(address)
+        return there.display_url, Path(), PostgresBackend(there, save), ServerClock()
     from osprotocol._sqlite.backend import SqliteBackend
     from osprotocol._sqlite.database import find_database
 
@@ -341,9 +341,9 @@ def shown_url(address: str) -> str:
         check_path(address)
         return address
     require_postgres()
-    from osprotocol._postgres.connections.address import read_address
+    from osprotocol._postgres.connections.address import parse_address
 
-    return read_address(address).shown
+    return parse_address(address).display_url
 
 
 def check_path(address: str) -> None:
@@ -358,9 +358,9 @@ def require_postgres() -> None:
 
 
 def _has_stopped(engine: Engine) -> None:
-    from osprotocol._engine.signals import forget
+    from osprotocol._engine.signals import unregister_engine
 
-    forget(engine)
+    unregister_engine(engine)
 
 
 @_compat.also_accepts(_compat.first_by_name)
@@ -433,9 +433,9 @@ def _watch_earlier_runs(engine: Any) -> Callable[[str], None]:
     """Warn if a script's worker continues earlier runs. Returns a function that takes the id of its own."""
     if engine.name != "embedded":
         return lambda run_id: None
-    from osprotocol._engine.worker.earlier_runs import EarlierRuns
+    from osprotocol._engine.worker.earlier_runs import EarlierRunsWarning
 
-    return EarlierRuns(engine.worker).set_own
+    return EarlierRunsWarning(engine.worker).set_own_run
 
 
 def _check_no_loop() -> None:

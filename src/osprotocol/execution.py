@@ -35,7 +35,7 @@ from osprotocol._lifecycle.request_checks import (
     check_prompt,
 )
 from osprotocol._values.json import decode
-from osprotocol._values.large import expanded, large_value_in
+from osprotocol._values.large import expand_placeholder, large_value_in
 from osprotocol._values.serialization.codec import Codec
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import (
@@ -312,7 +312,7 @@ class Execution(Generic[R_co]):
             value = self._value
             if value is None:
                 raise CorruptDatabaseError(f"journal of run {self.id}", "the record of its result is damaged")
-            data = expanded(value)
+            data = expand_placeholder(value)
             if data is value and (found := large_value_in(value)) is not None:
                 data = await self._read(found.digest)
             output: R_co = (Codec(Any, "result") if self._workflow is None else self._workflow.output).load(data)

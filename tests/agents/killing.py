@@ -24,7 +24,7 @@ from typing import Any
 import apsw
 
 from osprotocol import current_step
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.transaction import Operation
 from tests.patience import PATIENCE_S
 
@@ -57,9 +57,9 @@ def lives_of(program: str) -> list[dict[str, Any]]:
 
 def _die_at(number: int, after: bool) -> None:
     commits = count(1)
-    commit = Store.commit
+    commit = SqliteStore.commit
 
-    def mortal(self: Store, operations: list[Operation]) -> Any:
+    def mortal(self: SqliteStore, operations: list[Operation]) -> Any:
         is_last = next(commits) == number
         if is_last and not after:
             os.kill(os.getpid(), signal.SIGKILL)
@@ -68,8 +68,8 @@ def _die_at(number: int, after: bool) -> None:
             os.kill(os.getpid(), signal.SIGKILL)
         return group
 
-    Store.commit = mortal  # type: ignore[method-assign]
-    Store.begin_at_once = lambda self, operations: True  # type: ignore[method-assign]
+    SqliteStore.commit = mortal  # type: ignore[method-assign]
+    SqliteStore.begin_at_once = lambda self, operations: True  # type: ignore[method-assign]
 
 
 def _in_child(function: Callable[[], None]) -> bool:

@@ -30,8 +30,8 @@ async def talk(state):
 
 
 async def test_each_message_is_read_once(monkeypatch):
-    read, holders = snapshots.read, []
-    monkeypatch.setattr(snapshots, "read", lambda value, **how: holders.append(value) or read(value, **how))
+    read, holders = snapshots.copy_shallowly, []
+    monkeypatch.setattr(snapshots, "copy_shallowly", lambda value, **how: holders.append(value) or read(value, **how))
     await finish(flow_of(loop(talk, 20), {"messages": []}))
     assert sum(isinstance(holder, BaseMessage) for holder in holders) == 19  # no node gets the last one
 

@@ -41,7 +41,9 @@ async def start_until_error(client, flow=support):
 
 async def until_held(client, run):
     attempts = client._engine.worker.attempts
-    await until(lambda: run.status.is_final or any(attempt.barrier._barred for attempt in attempts.values()))
+    await until(
+        lambda: run.status.is_final or any(attempt.barrier._waits_by_predicate for attempt in attempts.values())
+    )
 
 
 async def failed_after_payment(client, shop, flow=support):

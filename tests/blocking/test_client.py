@@ -99,13 +99,13 @@ def test_a_start_opens_nothing_and_takes_few_calls() -> None:
 
     osprotocol.start(doubled, 1)
     (shared,) = background()._shared_by_target.values()
-    shared.engine.writer.thread.call(lambda: sys.setprofile(called))
+    shared.engine.writer.thread.call_and_wait(lambda: sys.setprofile(called))
     sys.setprofile(called)
     try:
         counts = sorted(calls_of_a_start() for _ in range(21))
     finally:
         sys.setprofile(None)
-        shared.engine.writer.thread.call(lambda: sys.setprofile(None))
+        shared.engine.writer.thread.call_and_wait(lambda: sys.setprofile(None))
     assert "Store.commit" in names
     assert "EmbeddedEngine.__init__" not in names
     assert counts[5] <= 250

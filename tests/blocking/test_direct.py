@@ -11,7 +11,7 @@ import pytest
 import osprotocol
 from osprotocol import blocking, connect
 from osprotocol._blocking import background, forks
-from osprotocol._blocking.call import Call
+from osprotocol._blocking.call import BlockingCall
 from osprotocol._store.change_feed import ChangeFeed
 from osprotocol.errors import BlockingCallError, IdempotencyConflictError, StoreError
 from tests.blocking.flows import doubled
@@ -51,7 +51,7 @@ async def finish(run_id):
 
 def test_a_start_does_not_wait_for_the_loop(engine, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.delattr(Call, "wait")
+        patch.delattr(BlockingCall, "wait")
         run = blocking().start(doubled, 2)
     asyncio.run(finish(run.id))
     assert run.result() == 4
@@ -127,7 +127,7 @@ def test_a_fork_would_wait_for_the_commit(engine, monkeypatch):
     blocks = []
     before_next(monkeypatch, engine.store, "commit", lambda: blocks.extend(forks._thread_by_block.values()))
     osprotocol.start(doubled, 1)
-    assert blocks == [engine.writer.thread.call(threading.get_ident)]
+    assert blocks == [engine.writer.thread.call_and_wait(threading.get_ident)]
 
 
 def test_a_deleted_file_is_made_again(engine, tmp_path):
@@ -138,7 +138,7 @@ def test_a_deleted_file_is_made_again(engine, tmp_path):
 
 
 def test_a_locked_file_fails_only_that_start(engine):
-    engine.store._writer.set_busy_timeout(1)
+    engine.store._write_connection.set_busy_timeout(1)
     with closing(apsw.Connection(str(engine.store.path))) as other:
         other.execute("BEGIN IMMEDIATE")
         with pytest.raises(StoreError, match="locked"):
@@ -157,7 +157,7 @@ def test_the_starts_that_arrive_meanwhile_share_commits(engine, monkeypatch):
 
     before = engine.store.counters.commits
     before_next(monkeypatch, engine.store, "commit", start_others)
-    monkeypatch.setattr("osprotocol._store.writer._QUICK_COMMIT_S", 0)  # or the disk's speed decides a batch's size
+    monkeypatch.setattr("osprotocol._store.writer._MAX_BLOCKING_S", 0)  # or the disk's speed decides a batch's size
     with ThreadPoolExecutor(8) as pool:
         osprotocol.start(doubled, 1)
     assert len(ids()) == 9
@@ -178,5 +178,5 @@ def test_a_finalizer_that_starts_a_run_inside_the_commit_is_rejected(engine, mon
 
 @pytest.mark.slow
 def test_no_interrupt_is_lost_or_sends_later_starts_through_the_loop(engine, monkeypatch):
-    monkeypatch.delattr(Call, "wait")
+    monkeypatch.delattr(BlockingCall, "wait")
     assert lost_interrupts(lambda: osprotocol.start(doubled, 1), KeyboardInterrupt) == {}

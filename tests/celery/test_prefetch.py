@@ -23,7 +23,7 @@ Prefetch.__init__, Prefetch._tick = begin_ahead, lambda self: None
 def test_slots_that_are_taken_go_when_they_are_released():
     slots = Slots(1)
     slots.resize(3)
-    assert [slots.take() for _ in range(4)] == [True, True, True, False]
+    assert [slots.try_acquire() for _ in range(4)] == [True, True, True, False]
     slots.resize(1)
     assert [(slots.release(), slots.free)[1] for _ in range(3)] == [0, 0, 1]
 

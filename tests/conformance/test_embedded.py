@@ -2,7 +2,7 @@
 
 import pytest
 
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from tests.conformance.scenarios import SCENARIOS, EmbeddedHarness, Scenario
 from tests.warm import keep_all_warm
 
@@ -24,7 +24,7 @@ async def test_a_store_that_answers_late_keeps_the_sentence(
     scenario: Scenario, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """No answer is there at once, as from a database on another machine."""
-    monkeypatch.setattr(Store, "is_local", False)
+    monkeypatch.setattr(SqliteStore, "is_local", False)
     async with EmbeddedHarness(always_park=True) as harness:
         await scenario.check(harness)
 

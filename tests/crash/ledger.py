@@ -9,7 +9,7 @@ from pathlib import Path
 import apsw
 
 from osprotocol import current_step
-from osprotocol._lifecycle.positions import behind
+from osprotocol._lifecycle.positions import downstream_of
 from tests.crash.life import Life
 
 # A retry of the run forgets the step that failed: that one may begin again. What came after it has lost its place,
@@ -56,7 +56,7 @@ class Ledger:
         if self._has(COMMITTED, run_id, position):
             self.wrong.append(f"effect {label} began although its result is committed")
         for earlier in self._returned.get(run_id, ()):
-            if behind([position], [earlier]) and not self._has(RECORDED, run_id, earlier):
+            if downstream_of([position], [earlier]) and not self._has(RECORDED, run_id, earlier):
                 self.wrong.append(f"effect {label} began before the result of step {earlier} was committed")
         self.effects[key] += 1
         self.labels[label] += 1

@@ -17,7 +17,7 @@ from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._foundation.clock import Clock
 from osprotocol._foundation.ids import Ids
 from osprotocol._sqlite.backend import SqliteBackend
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import Operation
 from osprotocol.client import Client
@@ -34,7 +34,7 @@ class Died(Exception):
     """The process is dead: what was awaited of it never comes."""
 
 
-class MortalStore(Store):
+class MortalStore(SqliteStore):
     """The real store, with a hook at the one place where every commit of a process goes through."""
 
     life: Life
@@ -141,7 +141,7 @@ class Life:
         return (
             engine.writer.is_idle
             and not engine.worker.tasks.pending
-            and not engine.callbacks._runners
+            and not engine.callbacks._runner_by_run
             and all(
                 attempt.pending_work.is_idle or attempt.claim.is_over for attempt in engine.worker.attempts.values()
             )
@@ -181,7 +181,7 @@ class Life:
         await _end(asyncio.all_tasks() - self._others)
         await engine.readers.close()
         writer = engine.writer
-        writer._stopping = True
+        writer._is_closed = True
         await writer.thread.close()
         engine.worker.threads.shutdown(wait=False)
         engine._closed = True
@@ -190,16 +190,16 @@ class Life:
             waiting.set()
 
     def _silence(self, engine: EmbeddedEngine) -> None:
-        engine.worker.accepts = False
+        engine.worker.accepts_runs = False
         engine.router.feed.stop()
         engine.timers.stop()
-        engine.run_logs._waiting.clear()
+        engine.run_logs._buffered_rows.clear()
         engine._stop_monitoring()
         membership = engine._membership
         if membership is not None:
             membership._stopped = True
-            if membership._handle is not None:
-                membership._handle.cancel()
+            if membership._check_timer is not None:
+                membership._check_timer.cancel()
             membership._unregister()
 
     async def close(self) -> None:
@@ -214,7 +214,7 @@ class MortalMachine(SqliteBackend):
     def __init__(self, life: Life) -> None:
         self._life = life
 
-    def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> Store:
+    def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> SqliteStore:
         store = MortalStore(path, clock, durability, vfs)
         store.life = self._life
         return store

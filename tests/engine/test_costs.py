@@ -40,7 +40,7 @@ _OBJECTS_OF_A_CHILD = 22
 @pytest.fixture
 def _whole_groups(monkeypatch: pytest.MonkeyPatch) -> None:
     """The writer sizes its groups by how long commits take, so counts would depend on the machine's load."""
-    monkeypatch.setattr("osprotocol._store.writer._QUICK_COMMIT_S", 1e6)
+    monkeypatch.setattr("osprotocol._store.writer._MAX_BLOCKING_S", 1e6)
 
 
 @step

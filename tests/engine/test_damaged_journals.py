@@ -40,7 +40,7 @@ async def _begin(client: Client) -> None:
     engine = client._engine
     assert isinstance(engine, EmbeddedEngine)
     worker = engine.worker
-    while not engine.writer.is_idle or worker.attempts or worker.tasks.pending or worker.claimer.backlog:  # noqa: ASYNC110 - no event tells it
+    while not engine.writer.is_idle or worker.attempts or worker.tasks.pending or worker.claimer.may_have_backlog:  # noqa: ASYNC110 - no event tells it
         await asyncio.sleep(0.001)
 
 
@@ -48,7 +48,7 @@ def _next_commit_fails(client: Client) -> None:
     """SQLite rolls the next commit back and reports an error, once."""
     engine = client._engine
     assert isinstance(engine, EmbeddedEngine)
-    connection = sqlite_of(engine)._writer
+    connection = sqlite_of(engine)._write_connection
     assert connection is not None
 
     def refuse() -> bool:
@@ -74,13 +74,13 @@ async def _commits_fail(client: Client, times: int) -> None:
         return left[0] >= 0
 
     def opened() -> apsw.Connection:
-        connection = type(store)._open(store)
+        connection = type(store)._reconnect(store)
         connection.set_commit_hook(refuse)
         return connection
 
-    store._open = opened  # type: ignore[method-assign]
-    assert store._writer is not None
-    store._writer.set_commit_hook(refuse)
+    store._reconnect = opened  # type: ignore[method-assign]
+    assert store._write_connection is not None
+    store._write_connection.set_commit_hook(refuse)
 
 
 async def test_failed_commits_cost_no_place_of_the_concurrency(tmp_path: Path) -> None:
@@ -261,6 +261,6 @@ async def test_damage_where_due_runs_are_looked_up_is_no_runs_own(
         with monkeypatch.context() as patched:
             patched.setattr(SqliteTransaction, "rows", refuse)
             timers.sweep()
-            while timers._sweeping:  # noqa: ASYNC110 - no event tells it
+            while timers._is_sweeping:  # noqa: ASYNC110 - no event tells it
                 await asyncio.sleep(0.001)
         assert timers._retry_at_by_item == {}

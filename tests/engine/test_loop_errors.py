@@ -45,7 +45,7 @@ def deciding(kind: type, *run_ids: str) -> Callable[..., bool]:
 
 async def test_timers_that_fail_keep_no_other_waiting_and_are_tried_again(faults: Faults, monkeypatch) -> None:
     """Also when they are more than one sweep takes."""
-    monkeypatch.setattr(timers, "_DUE_AT_ONCE", 2)
+    monkeypatch.setattr(timers, "_MAX_BATCH_SIZE", 2)
     async with testing.connect(autojump=False, always_park=True) as client:
         bad, good = [await sleeps.start(5) for _ in range(3)], await sleeps.start(6)
         faults.inject(transactions, "decide", deciding(c.TimerDue, *(one.id for one in bad)))
@@ -66,7 +66,7 @@ async def test_a_schedule_whose_run_the_database_rejects_stops_nothing_else(faul
         faults.inject(
             SqliteTransaction,
             "write",
-            lambda transaction: any('"bad"' in state.labels for state in transaction.states()),
+            lambda transaction: any('"bad"' in state.labels for state in transaction.dirty_states()),
             apsw.ConstraintError,
         )
         await client.clock.advance(35)
@@ -113,7 +113,7 @@ async def test_a_change_reaches_the_other_attempts(faults: Faults) -> None:
         assert (await good.result, faults.logged) == ("hi", 1)
 
 
-@pytest.mark.parametrize(("owner", "name"), [(workers.Worker, "_begin"), (Transaction, "journal")])
+@pytest.mark.parametrize(("owner", "name"), [(workers.Worker, "_start_attempt"), (Transaction, "journal")])
 async def test_a_run_that_cannot_begin_is_held_and_the_others_begin(faults: Faults, owner: type, name: str) -> None:
     async with testing.connect(autojump=False, always_park=True) as client:
         bad, good = await waits.start(), await waits.start()
@@ -153,7 +153,7 @@ def test_a_listener_that_fails_hides_nothing_from_the_next(faults: Faults) -> No
     handles = Handle(lambda _: faults.fail()), Handle(seen.append)
     for handle in handles:
         listeners.add(1, handle.listen)
-    listeners.tell(1, "update")
+    listeners.notify(1, "update")
     listeners.end(1)
     assert (seen, faults.logged) == (["update", None], 1)
 
@@ -189,7 +189,7 @@ async def test_a_stopped_run_with_a_bad_payload_does_not_stop_the_search(faults:
         for run, payload in zip(runs, ('["injected"]', '{"tried":["older"]}'), strict=True):
             await engine.execute(run.id, c.OpenRequest(None, 0, "attention", None, "stopped", payload, ""))
         faults.inject(versions, "decode", lambda text: "injected" in text)
-        versions.reconsider(engine.worker)
+        versions.resume_stopped_runs(engine.worker)
         await client.clock.settle()
         assert [one.run_id for one in (await client.requests()).items] == [runs[0].id]
         assert faults.logged == 1
@@ -197,7 +197,7 @@ async def test_a_stopped_run_with_a_bad_payload_does_not_stop_the_search(faults:
 
 async def test_steps_whose_parts_or_progress_fail_hide_nothing_of_others(faults: Faults, monkeypatch) -> None:
     monkeypatch.setattr(running_steps, "_CHECK_INTERVAL_S", 0.001)
-    monkeypatch.setattr(running_steps, "_LONG_US", 0)
+    monkeypatch.setattr(running_steps, "_LONG_STEP_US", 0)
     done, calls = asyncio.Event(), itertools.count()
 
     @step
@@ -226,11 +226,11 @@ async def test_steps_whose_parts_or_progress_fail_hide_nothing_of_others(faults:
 @pytest.mark.parametrize("error", [RuntimeError, lambda text: StoreError("runs.db", text)])
 async def test_polling_survives_errors(faults: Faults, tmp_path, error) -> None:
     async with connect(tmp_path / "runs.db", durability="off") as client:
-        faults.inject(sqlite_store.Store, "poll", lambda _: faults.raised < 3, error)
+        faults.inject(sqlite_store.SqliteStore, "poll", lambda _: faults.raised < 3, error)
         async with connect(tmp_path / "runs.db", worker=False, durability="off"):
             await until(lambda: faults.raised == 3)
             poll: change_feed.ChangeFeed = engine_of(client).router.feed
-            assert poll._handle is not None or poll._asleep
+            assert poll._poll_timer is not None or poll._is_asleep
     assert faults.logged == 1
 
 
@@ -251,8 +251,8 @@ async def test_a_damaged_run_hides_no_commit_of_another_process(faults: Faults, 
 
 
 async def test_a_worker_that_cannot_be_buried_keeps_no_other_unburied(faults: Faults, monkeypatch) -> None:
-    monkeypatch.setattr(membership, "_TAKEOVER_S", 0.001)
-    monkeypatch.setattr(membership, "_ALONE_S", 0.001)
+    monkeypatch.setattr(membership, "_CHECK_INTERVAL_S", 0.001)
+    monkeypatch.setattr(membership, "_ALONE_CHECK_INTERVAL_S", 0.001)
     async with testing.connect(autojump=False) as client:
         engine, keys = engine_of(client), []
         faults.inject(membership, "reap", lambda _, key=None, *rest, **more: key == keys[0])
@@ -267,8 +267,8 @@ async def test_a_worker_that_cannot_be_buried_keeps_no_other_unburied(faults: Fa
 
 
 async def test_the_look_for_other_workers_logs_its_error_and_continues(faults: Faults, monkeypatch) -> None:
-    monkeypatch.setattr(membership, "_TAKEOVER_S", 0.001)
-    monkeypatch.setattr(membership, "_ALONE_S", 0.001)
+    monkeypatch.setattr(membership, "_CHECK_INTERVAL_S", 0.001)
+    monkeypatch.setattr(membership, "_ALONE_CHECK_INTERVAL_S", 0.001)
     async with testing.connect(autojump=False):
         faults.inject(membership.Membership, "_publish_workflows", error=lambda text: StoreError("runs.db", text))
         await until(lambda: faults.raised >= 3)

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from osprotocol import _transfer, connect, current_step, task
-from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.address import parse_address
 from tests.postgres.conftest import server  # noqa: F401 - a fixture
 from tests.postgres.harness import connect_shared, new_schema
 from tests.postgres.step_rows import count
@@ -87,7 +87,7 @@ async def test_a_step_continues_after_a_move(tmp_path, schema):
     file, target = tmp_path / "runs.db", schema()
     async with connect(file):
         run = await fail_halfway(file)
-    _transfer.move(file, read_address(target))
+    _transfer.move(file, parse_address(target))
     assert await result_of_retry(target, run.id) == "half"
 
 
@@ -98,7 +98,7 @@ def restore(url, tmp_path, schema):
     def restored():
         if url == tmp_path / "runs.db":
             return tmp_path / "backup.db"
-        _transfer.move(tmp_path / "backup.db", read_address(target := schema()))
+        _transfer.move(tmp_path / "backup.db", parse_address(target := schema()))
         return target
 
     return restored

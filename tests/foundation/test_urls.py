@@ -13,7 +13,7 @@ from pydantic import AnyUrl, HttpUrl, PostgresDsn
 from sqlalchemy import URL, make_url
 
 from osprotocol._foundation.urls import is_postgres, path_of, text_of
-from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.address import parse_address
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.queries import Queries
 from osprotocol.cli import main
@@ -70,7 +70,7 @@ def pieces_in(text):
 
 
 def settings_of(url):
-    return conninfo_to_dict(read_address(url).url)
+    return conninfo_to_dict(parse_address(url).url)
 
 
 def stays_at(place, url):
@@ -90,7 +90,7 @@ def test_no_repr_error_or_traceback_has_a_part_of_a_password(place, tmp_path, mo
         url, told = form.format(password=password_from(dice), place=place), []
         try:
             told += [repr(connect(url)), shown_url(url)]
-            address = read_address(url)
+            address = parse_address(url)
             told.append(repr(address))
             if stays_at(place, url):
                 Connection(address, Queries(address.schema))
@@ -117,7 +117,7 @@ def test_no_command_prints_or_logs_a_part_of_a_password(place, tmp_path, monkeyp
 
 
 def test_what_may_be_a_password_or_a_database_is_used_but_not_shown(place):
-    address = read_address(f"postgresql://app:a@{place}/Zqx@Wvk")
+    address = parse_address(f"postgresql://app:a@{place}/Zqx@Wvk")
     with pytest.raises(StoreError, match="write @ as %40") as told:
         Connection(address, Queries(address.schema))
     assert conninfo_to_dict(address.url)["dbname"] == "Zqx@Wvk"

@@ -11,7 +11,7 @@ import pytest
 
 from osprotocol import Context, step, task, workflow
 from osprotocol._introspection.references import MAX_MEMBERS
-from osprotocol._runtime.calls.scope import Scope
+from osprotocol._runtime.calls.scope import ModuleScope
 from osprotocol._runtime.calls.used_names import names_used, uses_patches
 
 CHARGE = "references.charge"
@@ -146,7 +146,7 @@ def rows(table):
 
 
 def names_of(function, skipped=""):
-    return names_used(function, Scope(function), skipped)
+    return names_used(function, ModuleScope(function), skipped)
 
 
 @rows(RIGHTLY_INCLUDED)

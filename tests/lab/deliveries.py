@@ -26,7 +26,7 @@ from osprotocol._services.webhooks.dispatcher import WebhookDispatcher
 from osprotocol._services.webhooks.outbox import Delivery
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._sqlite.reader import SqliteReader
-from osprotocol._sqlite.transaction import Ids, SqliteTransaction
+from osprotocol._sqlite.transaction import LastIds, SqliteTransaction
 from osprotocol._store.consumers import Webhook
 from osprotocol._store.interface import Reader
 from tests.lab.harness import Harness, Tally, Violation, main
@@ -57,7 +57,7 @@ class World:
 
     def __init__(self, number: int, connection: apsw.Connection, tally: Tally) -> None:
         self.chance = random.Random(f"deliveries {number}")
-        self.connection, self.reading, self.ids = connection, SqliteReader(Path("memory"), connection), Ids()
+        self.connection, self.reading, self.ids = connection, SqliteReader(Path("memory"), connection), LastIds()
         self.tally = tally
         self.now = START_US
         self.is_calm = self.is_down = False
@@ -80,7 +80,7 @@ class World:
         try:
             transaction = SqliteTransaction(self.connection, self.ids, {}, self.now)
             result = change(transaction)
-            transaction.keep()
+            transaction.keep_staged()
             if transaction.has_rows():
                 transaction.write()
             dies()

@@ -16,7 +16,7 @@ import apsw
 
 from osprotocol._foundation.clock import SystemClock
 from osprotocol._sqlite import database
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from tests.crash import scenarios
 from tests.lab.faulty_disk import FAULTS, LASTING, ONCE, TIMES, Fault, FaultyDisk
 from tests.lab.harness import Harness, Tally, Violation, main
@@ -41,7 +41,7 @@ class Bench:
         self.root = Path(self._folder.name)
         self._numbers = itertools.count()
         self._measured: dict[str, Counter[str]] = {}
-        Store(self.root / "2.db", SystemClock()).close()
+        SqliteStore(self.root / "2.db", SystemClock()).close()
         old = apsw.Connection(str(self.root / "1.db"))
         old.execute("PRAGMA journal_mode = WAL").fetchall()
         old.execute(_OLD_SCHEMA.read_text(encoding="utf-8"))

@@ -25,8 +25,8 @@ from osprotocol._foundation.clock import Clock
 from osprotocol._foundation.ids import Ids
 from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._sqlite.backend import SqliteBackend
-from osprotocol._sqlite.database import translated
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.database import translate_errors
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.interface import WriteWatcher
 from osprotocol._store.thread import DatabaseThread
 from osprotocol.client import Client
@@ -145,12 +145,12 @@ class AttemptLedger(Ledger):
         await super().effect(label)
 
 
-class CheckpointingStore(Store):
+class CheckpointingStore(SqliteStore):
     """The real store with frequent checkpoints."""
 
     def _connect(self) -> apsw.Connection:
         connection = super()._connect()
-        with translated(self.path):
+        with translate_errors(self.path):
             connection.execute(f"PRAGMA wal_autocheckpoint = {CHECKPOINT_PAGES}").fetchall()
         return connection
 
@@ -158,7 +158,7 @@ class CheckpointingStore(Store):
 class OrderlyThread(DatabaseThread):
     """Does its jobs on the loop, so that they always come in the same order."""
 
-    def do(self, job: Callable[[], T], done: Callable[[T], None]) -> None:
+    def submit(self, job: Callable[[], T], done: Callable[[T], None]) -> None:
         self._loop.call_soon(lambda: self._loop.call_soon(done, job()))
 
     async def close(self) -> None:
@@ -168,7 +168,7 @@ class OrderlyThread(DatabaseThread):
 class OrderlyMachine(SqliteBackend):
     """A machine on which the same happens every time."""
 
-    def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> Store:
+    def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> SqliteStore:
         return CheckpointingStore(path, clock, durability, vfs)
 
     def new_thread(self, most: int = 1) -> DatabaseThread:
@@ -177,7 +177,7 @@ class OrderlyMachine(SqliteBackend):
     def watch_file(self, path: Path) -> WriteWatcher | None:
         return None
 
-    def monitor(self, worker: Worker, log_level: int) -> Callable[[], None]:
+    def start_monitoring(self, worker: Worker, log_level: int) -> Callable[[], None]:
         return install(worker, log_level)
 
 

@@ -24,7 +24,7 @@ from osprotocol import connect
 from osprotocol._foundation.clock import SystemClock
 from osprotocol._lifecycle import commands as c
 from osprotocol._sqlite import database
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol.errors import SchemaTooNewError
 from tests.lab import parked_flows
 from tests.lab.crowd import append, ended, start, wait_until
@@ -72,7 +72,7 @@ def contents(version: int) -> str:
         path = folder / "runs.db"
         old_file(path)
         if version > 1:
-            Store(path, SystemClock(), "off").close()
+            SqliteStore(path, SystemClock(), "off").close()
         return read(path)
 
 
@@ -112,7 +112,7 @@ def statements_of_migration() -> list[str]:
             path = folder / "runs.db"
             old_file(path)
             seen.clear()
-            Store(path, SystemClock(), "off").close()
+            SqliteStore(path, SystemClock(), "off").close()
     finally:
         apsw.connection_hooks.pop()
     return seen
@@ -128,7 +128,7 @@ def open_and_die_at_statement(path: str, number: int) -> None:
         seen.append(sql)
 
     _watch_statements(see)
-    Store(Path(path), SystemClock(), "off").close()
+    SqliteStore(Path(path), SystemClock(), "off").close()
 
 
 def open_and_die_at_instruction(path: str, number: int) -> None:
@@ -142,7 +142,7 @@ def open_and_die_at_instruction(path: str, number: int) -> None:
         return False
 
     apsw.connection_hooks.append(lambda connection: connection.set_progress_handler(work, _STEP))
-    Store(Path(path), SystemClock(), "off").close()
+    SqliteStore(Path(path), SystemClock(), "off").close()
 
 
 def open_with_others(path: str, number: int) -> None:
@@ -196,7 +196,7 @@ def _judge_death(path: Path, told: str, code: int | None, tally: Tally) -> None:
 
 def _goes_on(path: Path, told: str) -> None:
     """The next process finds today's version and the run, which can be approved."""
-    store = Store(path, SystemClock(), "off")
+    store = SqliteStore(path, SystemClock(), "off")
     try:
         group = commit(store, lambda transaction: transaction.apply(1, c.Vote("ann", True)))
         state = store.loop_reader.load(1)
@@ -229,11 +229,11 @@ def _start_together(path: Path, alive: list[Any], tally: Tally) -> None:
 
 
 def _open_with_older_code(path: Path) -> None:
-    Store(path, SystemClock(), "off").close()
+    SqliteStore(path, SystemClock(), "off").close()
     before = hashlib.sha256(path.read_bytes()).digest()
     with mock.patch.object(database, "SCHEMA_VERSION", 1):
         try:
-            Store(path, SystemClock(), "off").close()
+            SqliteStore(path, SystemClock(), "off").close()
         except SchemaTooNewError as error:
             if "upgrade" not in str(error):
                 raise Violation(f"older code refuses without saying what to do: {error}") from error

@@ -35,7 +35,7 @@ from osprotocol._runtime.operations.steps.step_try import Try
 from osprotocol._runtime.replay.history import History
 from osprotocol._sqlite import backup, store
 from osprotocol._sqlite.locks import FileLocks
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol._sqlite.transaction import SqliteTransaction
 from osprotocol._store.writer import Writer
 
@@ -62,7 +62,7 @@ CALLS = (
     Call("a worker's lock is taken", FileLocks, "register"),
     Call("a worker joins", Membership, "join"),
     # Recovery
-    Call("the dead are looked for", Membership, "_reap_dead"),
+    Call("the dead are looked for", Membership, "_refresh_workers"),
     Call("a worker is buried", membership, "reap"),
     # Claiming
     Call("a run is claimed", Claimer, "claim"),
@@ -75,23 +75,23 @@ CALLS = (
     Call("a record is queued", Journal, "record"),
     Call("a command is queued", WriteBuffer, "send"),
     Call("a retry of a step is judged", execute, "plan_retry"),
-    Call("a child is started", run_child, "_start"),
+    Call("a child is started", run_child, "_start_child"),
     Call("a child's outcome is read", outcomes, "read_outcomes"),
     Call("the logs are flushed", RunLogs, "flush"),
     # Commits
-    Call("a group is committed", Store, "commit"),
+    Call("a group is committed", SqliteStore, "commit"),
     Call("a transaction's rows are written", SqliteTransaction, "write"),
     Call("a commit is told", Writer, "_finish"),
     # Waiting
-    Call("what is due is done", DueTimers, "_do_due"),
-    Call("a timeout is judged", Completer, "judge_timeout"),
-    Call("a cancel is judged", Completer, "judge_cancel"),
+    Call("what is due is done", DueTimers, "_fire_due"),
+    Call("a timeout is judged", Completer, "apply_timeout"),
+    Call("a cancel is judged", Completer, "consult_before_cancel"),
     Call("a run leaves memory", Eviction, "_unwind"),
     Call("an answer is handed out", History, "note_answer"),
     # Callers and callbacks
     Call("a start is acknowledged", EmbeddedEngine, "start"),
     Call("a command is acknowledged", EmbeddedEngine, "execute"),
-    Call("a callback's turn is taken", callbacks, "_claim"),
+    Call("a callback's turn is taken", callbacks, "_claim_events"),
     Call("a callback is called", Callbacks, "call_back"),
     # Upkeep
     Call("a journal is taken over", retry_fork, "retry_or_fork"),
@@ -107,7 +107,7 @@ CALLS = (
     Call("a worker leaves", Membership, "leave"),
     Call("a worker's lock is given up", FileLocks, "unregister"),
     Call("the writer ends", Writer, "close"),
-    Call("the store closes", Store, "close"),
+    Call("the store closes", SqliteStore, "close"),
 )
 """Every call at which a process may die. One that is not here is not tried: add it when you add a seam."""
 
@@ -169,4 +169,4 @@ def _wrapped(call: Call, original: Callable[..., Any], watcher: Watcher) -> Call
 
     if inspect.iscoroutinefunction(original):
         return waiting
-    return committing if (call.place, call.attribute) == (Store, "commit") else calling
+    return committing if (call.place, call.attribute) == (SqliteStore, "commit") else calling

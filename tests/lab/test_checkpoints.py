@@ -8,4 +8,4 @@ from tests.lab.io_process import CHECKPOINT_PAGES, CheckpointingStore
 
 def test_the_first_connection_checkpoints_often(tmp_path):
     with closing(CheckpointingStore(tmp_path / "runs.db", SystemClock())) as store:
-        assert store._connected().pragma("wal_autocheckpoint") == CHECKPOINT_PAGES
+        assert store._checked_connection().pragma("wal_autocheckpoint") == CHECKPOINT_PAGES

@@ -10,7 +10,7 @@ import pytest
 from osprotocol._postgres.commits.dry_run import DryRun
 from osprotocol._postgres.commits.read_cache import WriteLog, only_reads
 from osprotocol._sqlite.queries import QUERIES
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol._sqlite.transaction import SqliteTransaction
 from osprotocol._store.transaction import Transaction
 from tests.lab import simulation
@@ -24,7 +24,7 @@ _HINTS = ("oldest_message", "runs_of_key", "has_kept_parts")
 def with_dry_runs(patch):
     """Precede all work with dry runs that stop anywhere. Returns the reads that a write has changed unnoticed."""
     chance, batch, answers, unnoticed = random.Random(0), [], {}, []
-    commit, execute = Store.commit, SqliteTransaction.execute
+    commit, execute = SqliteStore.commit, SqliteTransaction.execute
 
     def read(real, need):
         return real.connection.execute(QUERIES[need[0]], need[1]).fetchall()
@@ -34,7 +34,9 @@ def with_dry_runs(patch):
             answers[need] = read(real, need)
             return None if chance.random() < 0.2 else answers[need]
 
-        states = SimpleNamespace(get=lambda key: real._runs[key].state if key in real._runs else real._cache.get(key))
+        states = SimpleNamespace(
+            get=lambda key: real._dirty_by_key[key].state if key in real._dirty_by_key else real._cache.get(key)
+        )
         # The simulation collects no garbage, so a dry run's cycles would keep handles listening. Collect only those.
         gc.freeze()
         try:
@@ -69,7 +71,7 @@ def with_dry_runs(patch):
 
     # `gc.unfreeze` moves a world's objects to the oldest generation.
     patch.setattr(world, "close_unbegun_coroutines", partial(world.close_unbegun_coroutines, generation=None))
-    patch.setattr(Store, "commit", noting)
+    patch.setattr(SqliteStore, "commit", noting)
     for name, method in (("run", run), ("for_each", for_each), ("execute", checked)):
         patch.setattr(SqliteTransaction, name, method)
     return unnoticed

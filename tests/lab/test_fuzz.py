@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 
-from osprotocol._lifecycle.schema import problems_in, problems_of
+from osprotocol._lifecycle.schema import problems_in, problems_of_schema
 from osprotocol.errors import InvalidValueError
 from tests.lab import fuzz
 from tests.lab.fuzzing import TARGETS
@@ -139,7 +139,7 @@ def test_what_was_found_is_of_targets_that_there_are() -> None:
 )
 def test_a_schema_that_is_none_is_told_by_its_path(schema: object, path: str) -> None:
     """And holding an answer against it raises nothing: once it met people as an unexpected TypeError."""
-    assert [found for found, _ in problems_of(schema)] == [path]
+    assert [found for found, _ in problems_of_schema(schema)] == [path]
     for answer in ("text", 5, 10**400, [1], {"a": 1}, None):
         problems_in(answer, schema)
 
@@ -148,6 +148,6 @@ def test_references_that_branch_take_no_time() -> None:
     """Twenty lines of schema held the database for half a minute, forty for ever."""
     twice = {f"A{n}": {"allOf": [{"$ref": f"#/$defs/A{n + 1}"}] * 2} for n in range(40)}
     schema = {"$defs": {**twice, "A40": {"type": "string"}}, "$ref": "#/$defs/A0"}
-    assert problems_of(schema) == ()
+    assert problems_of_schema(schema) == ()
     problems_in("x", schema)
     problems_in(5, {"type": "string", **schema})

@@ -72,9 +72,9 @@ async def empty(ctx: Context, number: int) -> int:
 @pytest.fixture
 def _small_caches(monkeypatch: pytest.MonkeyPatch) -> None:
     """What is kept up to a number is full soon."""
-    monkeypatch.setattr(engine_module, "_CACHED_KEYS", _BOUND)
-    monkeypatch.setattr(listing_module, "_KEPT", _BOUND)
-    monkeypatch.setattr(logs_module, "_RUNS_COUNTED", _BOUND)
+    monkeypatch.setattr(engine_module, "_MAX_CACHED_KEYS", _BOUND)
+    monkeypatch.setattr(listing_module, "_MAX_CACHED_IDS", _BOUND)
+    monkeypatch.setattr(logs_module, "_MAX_REMEMBERED", _BOUND)
     monkeypatch.setattr(alerts_module, "_MAX_REMEMBERED", _BOUND)
     # asyncio collects a hundred cancelled timers, each with its context, before it drops them.
     monkeypatch.setattr(asyncio.base_events, "_MIN_SCHEDULED_TIMER_HANDLES", 0)

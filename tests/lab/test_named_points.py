@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from tests.crash.scenarios import SCENARIOS
 from tests.lab import points
 from tests.lab.harness import Violation
@@ -22,10 +22,10 @@ def test_every_point_is_a_call_of_ours() -> None:
 
 def test_watching_ends_with_the_block() -> None:
     """Nothing of the real classes stays wrapped."""
-    before = Store.commit
+    before = SqliteStore.commit
     with points.watched(lambda point, arguments: None):
-        assert Store.commit is not before
-    assert Store.commit is before
+        assert SqliteStore.commit is not before
+    assert SqliteStore.commit is before
 
 
 def test_an_image_has_what_was_committed_when_it_was_taken(tmp_path: Path) -> None:

@@ -22,7 +22,7 @@ from osprotocol._lifecycle.eligibility import VoterSlot
 from osprotocol._lifecycle.rules import escalates_at
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._sqlite.queries import QUERIES
-from osprotocol._sqlite.transaction import Ids, SqliteTransaction
+from osprotocol._sqlite.transaction import LastIds, SqliteTransaction
 from osprotocol._store.directory import voter_slot_in
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._values.json import decode, encode
@@ -98,7 +98,7 @@ class History:
 
     def __init__(self, number: int, connection: apsw.Connection, tally: Tally) -> None:
         self.chance, self.tally = random.Random(f"votes {number}"), tally
-        self.connection, self.ids = connection, Ids()
+        self.connection, self.ids = connection, LastIds()
         self.now, self.run, self.request = START_US, 0, ""
         self.is_strict = self.chance.random() < 0.7
         self.question = self._draw()
@@ -339,7 +339,7 @@ class History:
 
         def refuse(transaction: Transaction) -> None:
             epoch = transaction.apply(self.run, c.Claim(WORKER)).state.epoch
-            transaction.apply(self.run, c.RefuseAnswer(epoch, self.request, "too much"))
+            transaction.apply(self.run, c.RejectAnswer(epoch, self.request, "too much"))
             transaction.apply(self.run, c.Yield(epoch, transaction.state(self.run).event, release=True))
 
         def judge(operation: Operation) -> None:
@@ -352,7 +352,7 @@ class History:
     def _fork(self) -> Act:
         """Somebody makes another run of it, whose code asks the same."""
         person = self.chance.choice(list(SPELLINGS))
-        new = NewRun("run2", "fork", None, again=False, by=self.chance.choice(SPELLINGS[person]), who=None)
+        new = NewRun("run2", "fork", None, again=False, by=self.chance.choice(SPELLINGS[person]), actor=None)
         question = self.question
         question.starters |= {person}
         question.answers, question.handed, question.revision, question.value = [], {}, 1, 0

@@ -47,14 +47,14 @@ class Story:
         if self.run is None or request_id is None or any(one.id == request_id for one in self.run.requests):
             return self.run
         named = self.requests.get(request_id)
-        return self.run if named is None else self.run.but(requests=(*self.run.requests, named))
+        return self.run if named is None else self.run.replace(requests=(*self.run.requests, named))
 
     def do(self, command: c.Command, *, after_us: int = 0) -> Decision:
         """Decide a command and keep what it changed; raises its refusal."""
         self.now += after_us
         decision = decide(self.with_named(getattr(command, "request_id", None)), command, self.now)
         kept = tuple(request for request in decision.state.requests if request.is_open)
-        self.run = decision.state.but(requests=kept)
+        self.run = decision.state.replace(requests=kept)
         self.events += decision.events
         self.requests.update({request.id: request for request in decision.requests})
         self.followups += decision.followups
@@ -231,8 +231,8 @@ PEOPLE: dict[str, Callable[[Story], c.Command]] = {
 
 ENGINE: dict[str, Callable[[Story], c.Command]] = {
     "claim": lambda story: c.Claim(WORKER),
-    "place": lambda story: c.TakePlace(),
-    "wait for a place": lambda story: c.WaitInLine(story.now + SECOND),
+    "place": lambda story: c.AcquireSlot(),
+    "wait for a place": lambda story: c.WaitForSlot(story.now + SECOND),
     "change the limit": lambda story: c.ChangeLimit('["other",null]', "source", Quota(runs=2)),
     "record": lambda story: c.Record(story.state.epoch, (c.Entry("step.completed", "1", "load", value="1"),)),
     "progress": lambda story: c.SetProgress(story.state.epoch, 1, 2, None),
@@ -241,13 +241,13 @@ ENGINE: dict[str, Callable[[Story], c.Command]] = {
     "continue": lambda story: c.Activate(story.state.epoch, story.state.event),
     "open request": lambda story: story.asking(position="9"),
     "withdraw": lambda story: c.Withdraw(story.state.epoch, "1"),
-    "reject answer": lambda story: c.RefuseAnswer(story.state.epoch, story.request.id if story.requests else "-", "no"),
+    "reject answer": lambda story: c.RejectAnswer(story.state.epoch, story.request.id if story.requests else "-", "no"),
     "complete": lambda story: c.Complete(story.state.epoch, "1"),
     "fail": lambda story: c.Fail(story.state.epoch, ERROR, retry=False),
     "fail, may retry": lambda story: c.Fail(story.state.epoch, ERROR, retry=True),
     "plan again": lambda story: c.PlanAgain(story.state.epoch, ("1",), ()),
     "end cancelled": lambda story: c.EndCancelled(story.state.epoch),
-    "pass timeout": lambda story: c.PassTimeout(story.state.epoch),
+    "pass timeout": lambda story: c.RecordTimeout(story.state.epoch),
     "extend the cleanup": lambda story: c.ExtendCleanup(story.state.epoch, 1_000_000),
     "await stopped work": lambda story: c.AwaitStopped(story.state.epoch),
     "open a saga": lambda story: c.SetSaga(story.state.epoch, "open"),
@@ -257,11 +257,11 @@ ENGINE: dict[str, Callable[[Story], c.Command]] = {
     ),
     "keep request": lambda story: c.CarryOver(story.request.id if story.requests else "-", "m"),
     "ask again": lambda story: c.ReuseRequest(story.state.epoch, story.request.id if story.requests else "-", "9", "m"),
-    "veto": lambda story: c.JudgeCancel(story.state.epoch, veto=True),
-    "no veto": lambda story: c.JudgeCancel(story.state.epoch, veto=False),
+    "veto": lambda story: c.ResolveCancel(story.state.epoch, veto=True),
+    "no veto": lambda story: c.ResolveCancel(story.state.epoch, veto=False),
     "timer": lambda story: c.TimerDue(),
     "worker died": lambda story: c.WorkerDied(WORKER, story.now, 1_000),
-    "other code": lambda story: c.Reconsider("b"),
+    "other code": lambda story: c.TryNewCode("b"),
     "children paused": lambda story: c.CorrectClock(are_children_paused=True),
     "message for new code": lambda story: c.WakeForNewCode(),
     "work of a rollback ended": lambda story: c.WakeRollback(),
@@ -271,12 +271,12 @@ ENGINE: dict[str, Callable[[Story], c.Command]] = {
     "child waits": lambda story: c.ChildChanged("child1", "1", "moving", "waiting"),
     "child spends": lambda story: c.ChildSpent("child1", "1", {"usd": 0.12, "tokens": 4_200}),
     "note": lambda story: c.Note("callback.error"),
-    "copy journal": lambda story: c.TakeOver((c.Entry("step.completed", "1", "load", value="1"),)),
+    "copy journal": lambda story: c.InheritJournal((c.Entry("step.completed", "1", "load", value="1"),)),
 }
 
 CONTINUING: dict[str, Callable[[Story], c.Command]] = {
-    "retry": lambda story: c.Continue("retry", "run2"),
-    "fork": lambda story: c.Continue("fork", "run2"),
+    "retry": lambda story: c.RecordSuccessor("retry", "run2"),
+    "fork": lambda story: c.RecordSuccessor("fork", "run2"),
     "successor deleted": lambda story: c.ForgetSuccessor(),
 }
 

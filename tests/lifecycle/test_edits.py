@@ -143,7 +143,7 @@ def test_what_the_worker_refuses_is_asked_as_before() -> None:
     story = asked()
     story.do(c.Vote("ann", True, value="4"))
     story.claim()
-    story.do(c.RefuseAnswer(story.state.epoch, story.request.id, "$: must be odd"))
+    story.do(c.RejectAnswer(story.state.epoch, story.request.id, "$: must be odd"))
     request = story.request
     assert (request.status, request.revision, request.answer, request.message) == ("open", 3, None, "$: must be odd")
     assert request.digest == shown_digest("Go on?", "5")

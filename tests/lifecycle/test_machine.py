@@ -38,7 +38,7 @@ IN_ORDER = [RunStatus.PENDING, RunStatus.IN_PROGRESS, RunStatus.AWAITING]
 
 
 def is_held(state):
-    return state.pause_settled_at is not None or any(one.holds for one in state.requests)
+    return state.pause_settled_at is not None or any(one.holds_run for one in state.requests)
 
 
 class Lives(RuleBasedStateMachine):
@@ -224,14 +224,14 @@ class Lives(RuleBasedStateMachine):
     @precondition(lambda self: self.state.cancel == "asked" and self.state.owner is not None)
     @rule(veto=st.booleans())
     def the_cancel_is_judged(self, veto: bool) -> None:
-        self.do(c.JudgeCancel(self.state.epoch, veto))
+        self.do(c.ResolveCancel(self.state.epoch, veto))
 
     @precondition(lambda self: self.executing)
     @rule(data=st.data())
     def the_worker_refuses_an_answer(self, data: st.DataObject) -> None:
         answered = [one.id for one in self.story.requests.values() if one.status == "answered" and one.kind == "input"]
         if answered:
-            self.do(c.RefuseAnswer(self.state.epoch, data.draw(st.sampled_from(answered)), "no"))
+            self.do(c.RejectAnswer(self.state.epoch, data.draw(st.sampled_from(answered)), "no"))
 
     @rule()
     def the_worker_dies(self) -> None:
@@ -325,7 +325,7 @@ class Lives(RuleBasedStateMachine):
         before, now = self.before.status, self.state.status
         if before in FINAL_STATUSES:
             assert now is before
-            assert self.state.but(event=0, updated_at=0) == self.before.but(event=0, updated_at=0)
+            assert self.state.replace(event=0, updated_at=0) == self.before.replace(event=0, updated_at=0)
         elif now in IN_ORDER:
             assert (now is RunStatus.PENDING) == (self.state.attempt == 0)
         assert self.state.epoch >= self.before.epoch

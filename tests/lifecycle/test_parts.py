@@ -12,8 +12,14 @@ from pydantic import BaseModel, Field, TypeAdapter, ValidationError
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.policy import backoff_us, parse_policy, policy_text, step_backoff_us
-from osprotocol._lifecycle.positions import behind, furthest, is_past, parts, repeated
-from osprotocol._lifecycle.schema import Strictness, problems_in, problems_of
+from osprotocol._lifecycle.positions import (
+    downstream_of,
+    failures_to_retry,
+    is_past,
+    last_operation_by_branch,
+    numbers_of,
+)
+from osprotocol._lifecycle.schema import Strictness, problems_in, problems_of_schema
 from osprotocol._values.json import encode
 from osprotocol.protocol.budget import Budget
 from osprotocol.protocol.cancel import Cancel
@@ -78,7 +84,7 @@ def test_default_options_are_stored_as_nothing() -> None:
 
 
 def saw(position: str, outcome: str) -> bool:
-    return behind([position], [outcome]) == [position]
+    return downstream_of([position], [outcome]) == [position]
 
 
 @pytest.mark.parametrize(
@@ -104,7 +110,7 @@ def test_code_saw_an_outcome_when_it_stands_behind_it(position: str, failure: st
 def test_what_stands_behind_any_of_several_is_found() -> None:
     """Siblings of the failed branches stay."""
     positions = ["1", "2.1.1", "2.1.2", "2.2.1", "2.2.2", "2.3.1", "3", "4.1.1"]
-    assert behind(positions, ["2.1.1", "2.3.1"]) == ["2.1.2", "3", "4.1.1"]
+    assert downstream_of(positions, ["2.1.1", "2.3.1"]) == ["2.1.2", "3", "4.1.1"]
 
 
 @pytest.mark.parametrize(
@@ -127,7 +133,7 @@ def test_a_new_attempt_executes_again_what_failed_together(failures: str, causes
     done = "1 2.1.1 2.2.1 2.2.2 2.3.1 3 4 5.1.1 5.2.1 6.1.1.1.1 6.1.1.2.1 6.1.2 6.2.1.1.1"
     failed = failures.split()
     positions = [one for one in done.split() if one != "6.1.2" or one in failed]
-    assert sorted(repeated(positions, failed, causes.split())) == again.split()
+    assert sorted(failures_to_retry(positions, failed, causes.split())) == again.split()
 
 
 _positions = st.lists(st.integers(1, 4), min_size=1, max_size=7).filter(lambda numbers: len(numbers) % 2 == 1)
@@ -140,7 +146,7 @@ def test_having_seen_is_a_strict_order(one: list[int], two: list[int], three: li
     a, b, c = (".".join(map(str, numbers)) for numbers in (one, two, three))
     assert not saw(a, a)
     assert not (saw(a, b) and saw(b, a))
-    assert parts(a) == tuple(one)
+    assert numbers_of(a) == tuple(one)
     if saw(a, b) and saw(b, c):
         assert saw(a, c)
 
@@ -151,7 +157,7 @@ def test_a_place_is_passed_when_something_was_done_there_or_behind_it(done: list
     """The operation there, one inside of it, or one of the code that had seen it."""
     here, positions = ".".join(map(str, place)), [".".join(map(str, numbers)) for numbers in done]
     known = any(one == here or one.startswith(f"{here}.") or saw(one, here) for one in positions)
-    assert is_past(furthest(positions), here) is known
+    assert is_past(last_operation_by_branch(positions), here) is known
 
 
 # -------------------------------------------------------------------------------------------------- schema
@@ -264,7 +270,7 @@ def test_nothing_that_the_type_accepts_is_refused(value: Any) -> None:
     ],
 )
 def test_a_schema_that_would_let_everything_pass_is_refused(schema: dict[str, Any]) -> None:
-    assert problems_of(schema)
+    assert problems_of_schema(schema)
 
 
 def test_a_value_may_be_of_one_of_several_types() -> None:

@@ -118,7 +118,7 @@ def test_code_that_swallows_the_cancel_and_returns_ends_cancelled() -> None:
 def test_a_cancel_of_a_judged_run_is_asked_first() -> None:
     """The worker that holds it judges; a veto lets the run go on as it was."""
     story = SITUATIONS["cancel requested"]()
-    story.do(c.JudgeCancel(story.state.epoch, veto=True))
+    story.do(c.ResolveCancel(story.state.epoch, veto=True))
     assert (story.state.cancel, story.state.cancel_by) == ("none", None)
     assert story.types[-1] == "run.cancel-vetoed"
 
@@ -197,7 +197,7 @@ def test_a_due_timeout_brings_a_parked_run_back() -> None:
 def test_a_passed_timeout_is_told_once_an_attempt() -> None:
     """After `continue` the same attempt has no timeout any more."""
     story = Story(policy=TIMED).claim()
-    story.do(c.PassTimeout(story.state.epoch), after_us=10 * SECOND)
+    story.do(c.RecordTimeout(story.state.epoch), after_us=10 * SECOND)
     assert timeout_at(story.state) is None
 
 
@@ -358,7 +358,7 @@ def test_another_workers_death_changes_nothing() -> None:
     story = Story().claim()
     before = story.state
     story.do(c.WorkerDied(WORKER + 1, T0, 1))
-    assert story.state.but(updated_at=before.updated_at) == before
+    assert story.state.replace(updated_at=before.updated_at) == before
 
 
 def test_a_worker_whose_run_was_taken_away_is_refused() -> None:

@@ -26,7 +26,7 @@ from pydantic import (
 )
 
 from osprotocol import Link
-from osprotocol._lifecycle.schema import Strictness, from_type, problems_in, problems_of
+from osprotocol._lifecycle.schema import Strictness, problems_in, problems_of_schema, with_type_mark
 from osprotocol._lifecycle.schema_graph import moved_to
 from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import InvalidValueError
@@ -180,7 +180,7 @@ def accepts(annotation, value):
 
 
 def problems_for(annotation, value):
-    return problems_in(value, from_type(Codec(annotation, "answer").schema()))
+    return problems_in(value, with_type_mark(Codec(annotation, "answer").schema()))
 
 
 @pytest.mark.parametrize(("annotation", "value"), ACCEPTED, ids=range(len(ACCEPTED)))
@@ -191,7 +191,7 @@ def test_what_the_type_accepts_passes(annotation, value):
 
 @pytest.mark.parametrize("annotation", [annotation for annotation, _ in ACCEPTED], ids=range(len(ACCEPTED)))
 def test_no_value_of_another_sample_is_rejected_if_the_type_accepts_it(annotation):
-    schema = from_type(Codec(annotation, "answer").schema())
+    schema = with_type_mark(Codec(annotation, "answer").schema())
     values = [value for _, value in ACCEPTED] + [True, False, 0, "", "1", [], [1, 2]]
     assert [value for value in values if problems_in(value, schema) and accepts(annotation, value)] == []
 
@@ -280,14 +280,14 @@ def test_a_schema_without_a_type_is_enforced_as_another_validator_does(seed):
     ],
 )
 def test_schemas_as_other_tools_write_them_are_enforced(schema):
-    assert (problems_of(schema), problems_in("a", schema)) == ((), ())
+    assert (problems_of_schema(schema), problems_in("a", schema)) == ((), ())
     assert problems_in(1, schema)
 
 
 @pytest.mark.parametrize("keyword", ["$ref", "$dynamicRef"])
 @pytest.mark.parametrize("reference", ["other.json", "https://schemas.example/a.json#/a"])
 def test_a_reference_to_another_document_is_refused(keyword, reference):
-    assert [path for path, _ in problems_of({"not": {keyword: reference}})] == [f"$.not.{keyword}"]
+    assert [path for path, _ in problems_of_schema({"not": {keyword: reference}})] == [f"$.not.{keyword}"]
 
 
 def test_a_schema_inside_another_keeps_its_references():
@@ -319,7 +319,7 @@ def test_a_check_that_would_not_end_rejects_the_value(schema, value):
 
 @pytest.mark.parametrize(("schema", "value"), ENDLESS)
 def test_a_check_that_would_not_end_is_left_to_the_type(schema, value):
-    assert problems_in(value, from_type(schema)) == ()
+    assert problems_in(value, with_type_mark(schema)) == ()
 
 
 def test_the_last_item_of_a_long_list_is_checked():

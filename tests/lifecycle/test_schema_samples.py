@@ -2,7 +2,7 @@
 
 import pytest
 
-from osprotocol._lifecycle.schema import Strictness, from_type, problems_in
+from osprotocol._lifecycle.schema import Strictness, problems_in, with_type_mark
 
 NUMBERS = {"type": "array", "items": {"type": "integer"}}
 MANY = 60_000
@@ -28,13 +28,13 @@ def test_only_the_first_items_of_a_wrong_list_are_searched(length):
     ids=["list", "union"],
 )
 def test_a_value_that_its_type_converts_is_not_rejected_for_the_length_of_its_sample(schema):
-    assert problems_in(["5"] * MANY, from_type(schema)) == ()
+    assert problems_in(["5"] * MANY, with_type_mark(schema)) == ()
 
 
 def test_a_field_behind_the_sample_does_not_count_as_missing():
     schema = {"type": "object", "required": ["last"], "additionalProperties": {"type": "integer"}}
     value = {f"k{number}": "5" for number in range(MANY)} | {"last": 1}
-    assert problems_in(value, from_type(schema)) == ()
+    assert problems_in(value, with_type_mark(schema)) == ()
 
 
 def test_a_large_payload_that_releases_have_accepted_still_passes():

@@ -10,7 +10,7 @@ import pytest
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._lifecycle.spending import account_of, below, continued, used_up
+from osprotocol._lifecycle.spending import account_of, exhausted_budget_of, policy_for_child, policy_for_successor
 from osprotocol._values.json import encode
 from osprotocol.errors import InvalidAnswerError, InvalidOptionError
 from osprotocol.protocol.budget import PARTS, Budget, dollars, parts_of
@@ -41,7 +41,7 @@ def asked(**start: Any) -> Story:
 
 def test_a_run_was_started_by_whoever_started_the_one_that_it_continues() -> None:
     """Also where its options are those of a parent that somebody else retried."""
-    policy = continued(encode({"starters": ["cy", "ann"]}), encode({"starters": ["bo", "ann"]}))
+    policy = policy_for_successor(encode({"starters": ["cy", "ann"]}), encode({"starters": ["bo", "ann"]}))
     assert set(parse_policy(policy).starters) == {"ann", "bo", "cy"}
 
 
@@ -87,15 +87,15 @@ def test_a_budget_is_used_up_at_its_amount() -> None:
     """One part of a dollar less is within it. What is proposed is enough for another step."""
     story = Story(policy={**FIVE, "budget_tokens": 10}).claim()
     spend(story, 4.999999999)
-    assert used_up(story.state) is None
+    assert exhausted_budget_of(story.state) is None
     spend(story, 0.000000001)
-    found = used_up(story.state)
+    found = exhausted_budget_of(story.state)
     assert found is not None
-    assert (found.unit, found.more, found.text) == ("usd", 5, "$5.00 of $5.00, 0 of 10 tokens")
+    assert (found.unit, found.proposed_increase, found.text) == ("usd", 5, "$5.00 of $5.00, 0 of 10 tokens")
     spend(story, 7)
-    found = used_up(story.state)
+    found = exhausted_budget_of(story.state)
     assert found is not None
-    assert found.more == 10
+    assert found.proposed_increase == 10
 
 
 def test_an_answer_raises_the_budget_and_lets_the_run_continue() -> None:
@@ -106,7 +106,7 @@ def test_an_answer_raises_the_budget_and_lets_the_run_continue() -> None:
     story.do(c.Respond("ann", "7.5"))
     assert story.state.ready_at is not None
     assert account_of(story.state).budget_usd == 12.5
-    assert used_up(story.state) is None
+    assert exhausted_budget_of(story.state) is None
 
 
 def test_zero_ends_the_asking() -> None:
@@ -114,7 +114,7 @@ def test_zero_ends_the_asking() -> None:
     story = asked()
     story.do(c.Respond("ann", "0"))
     assert story.state.ready_at is not None
-    found = used_up(story.state)
+    found = exhausted_budget_of(story.state)
     assert found is not None
     assert found.is_final
 
@@ -147,19 +147,19 @@ def test_a_retry_continues_to_count_and_a_fork_begins_anew() -> None:
     story = asked()
     story.do(c.Respond("ann", "3"))
     policy = story.state.policy
-    retried = Story(policy=parse_policy(continued(policy, policy))._asdict())
+    retried = Story(policy=parse_policy(policy_for_successor(policy, policy))._asdict())
     assert account_of(retried.state) == (12, 0, 8, None)
-    forked = Story(policy=parse_policy(continued(policy, "{}"))._asdict())
+    forked = Story(policy=parse_policy(policy_for_successor(policy, "{}"))._asdict())
     assert account_of(forked.state) == (0, 0, 5, None)
 
 
 def test_a_child_run_knows_whether_a_budget_above_limits_it() -> None:
     """Others never look."""
     parent = start_command(policy=FIVE).policy
-    child = below("{}", parent)
+    child = policy_for_child("{}", parent)
     assert parse_policy(child).shares_budget
-    assert parse_policy(below("{}", child)).shares_budget
-    assert below("{}", "{}") == "{}"
+    assert parse_policy(policy_for_child("{}", child)).shares_budget
+    assert policy_for_child("{}", "{}") == "{}"
 
 
 @pytest.mark.parametrize(

@@ -66,10 +66,10 @@ def test_only_notes_late_results_and_successors_are_added_to_a_final_run(situati
         with contextlib.suppress(OSProtocolError):  # refusals are in the table
             story.do(make(story), after_us=5)
         if name in ("note", "record"):
-            before = before.but(event=before.event + 1, updated_at=story.now)
+            before = before.replace(event=before.event + 1, updated_at=story.now)
         elif name in CONTINUING:
             told = {field: getattr(story.state, field) for field in ("event", "updated_at", "successor")}
-            before = before.but(**told)
+            before = before.replace(**told)
         assert story.state == before, name
 
 

@@ -20,7 +20,7 @@ def ticks(rule: str, zone: str, day: str, hours: int = 24) -> list[str]:
     start = datetime.fromisoformat(day).replace(tzinfo=ZoneInfo(zone)).astimezone(UTC)
     end = from_datetime(start + timedelta(hours=hours))
     found = []
-    for tick in islice(Rule(rule, zone, 0).after(from_datetime(start) - 1), 100):
+    for tick in islice(Rule(rule, zone, 0).ticks_after(from_datetime(start) - 1), 100):
         if tick >= end:
             break
         found.append(to_datetime(tick).astimezone(ZoneInfo(zone)).strftime("%H:%M%z"))
@@ -72,27 +72,27 @@ def test_each_instant_between_two_ticks_has_the_same_next(rule: str, zone: str) 
     timing = Rule(rule, zone, 0)
     for day in (datetime(2026, 3, 7, 22, tzinfo=UTC), datetime(2026, 10, 31, 22, tzinfo=UTC)):
         start = from_datetime(day)
-        known = list(islice(timing.after(start), 60))
+        known = list(islice(timing.ticks_after(start), 60))
         for minutes in range(0, 36 * 60, 7):
             asked = start + minutes * 60_000_000
             later = [tick for tick in known if tick > asked]
             if later:
-                assert timing.next(asked) == later[0]
+                assert timing.next_tick(asked) == later[0]
 
 
 def test_an_interval_counts_from_its_beginning() -> None:
     """Whenever somebody asks."""
     rule = Rule("every 90", "UTC", 1_000_000)
-    assert list(islice(rule.after(1_000_000), 2)) == [91_000_000, 181_000_000]
-    assert rule.next(100_000_000) == 181_000_000
+    assert list(islice(rule.ticks_after(1_000_000), 2)) == [91_000_000, 181_000_000]
+    assert rule.next_tick(100_000_000) == 181_000_000
 
 
 def test_the_newest_of_many_that_passed() -> None:
     """After a year nobody goes through all of them."""
     rule = Rule("* * * * *", "UTC", 0)
     until = from_datetime(datetime(2026, 12, 1, 12, 0, 30, tzinfo=UTC))
-    assert rule.newest(until - 365 * 86_400_000_000, until) == until - 30_000_000
-    assert rule.newest(until - 1_000_000, until) is None
+    assert rule.last_tick(until - 365 * 86_400_000_000, until) == until - 30_000_000
+    assert rule.last_tick(until - 1_000_000, until) is None
 
 
 @pytest.mark.parametrize(

@@ -291,7 +291,7 @@ def test_the_first_valid_answer_wins() -> None:
 def test_a_refused_answer_reopens_with_the_next_revision() -> None:
     """The worker has the last word; the message tells why, and the answer can be mended."""
     story = SITUATIONS["answered, not picked up yet"]().claim()
-    story.do(c.RefuseAnswer(story.state.epoch, story.request.id, "not a version"))
+    story.do(c.RejectAnswer(story.state.epoch, story.request.id, "not a version"))
     request = story.request
     assert (request.status, request.revision, request.message) == ("open", 2, "not a version")
     assert (request.answer, request.responses) == ('"x"', "[]")
@@ -301,7 +301,7 @@ def test_an_answer_is_not_refused_any_more_when_the_run_is_being_cancelled() -> 
     """A run that ends asks nobody."""
     story = SITUATIONS["answered, not picked up yet"]().claim()
     story.do(c.Cancel("bob"))
-    story.do(c.RefuseAnswer(story.state.epoch, story.request.id, "no"))
+    story.do(c.RejectAnswer(story.state.epoch, story.request.id, "no"))
     assert story.state.open_requests == 0
 
 
@@ -345,7 +345,7 @@ def test_accept_is_refused_where_the_question_does_not_offer_it() -> None:
 def test_a_stopped_run_is_tried_once_by_each_code(code: str, is_ready: bool) -> None:
     """Code that found the mismatch does not try again by itself; other code does."""
     story = _mismatched()
-    story.do(c.Reconsider(code))
+    story.do(c.TryNewCode(code))
     assert (story.state.ready_at is not None) is is_ready
 
 

@@ -69,7 +69,7 @@ class Process(Life):
         """Also waits for the threads of its steps, which a real kill would have ended."""
         self.is_dead = True
         if self.engine is not None:
-            self.engine.worker.accepts = False
+            self.engine.worker.accepts_runs = False
             for attempt in list(self.engine.worker.attempts.values()):
                 attempt.eviction.fence()
             await asyncio.sleep(0)  # a branch that is cancelled before it has begun would warn of its coroutine

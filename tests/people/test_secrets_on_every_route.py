@@ -178,7 +178,7 @@ async def test_no_route_shows_a_secret_to_a_viewer_or_fails(client, monkeypatch)
         for name, registry in (("workflow", "_workflows"), ("_definition.known_steps", "_steps")):
             module = import_module(f"osprotocol.{name}")
             monkeypatch.setattr(module, registry, type(getattr(module, registry))())
-        monkeypatch.setattr("osprotocol._engine.views.arguments.SECRETS_OF", "no worker has stored ")
+        monkeypatch.setattr("osprotocol._engine.views.arguments.SECRETS_SETTING_PREFIX", "no worker has stored ")
 
         for person in (*ROLES, "limited-viewer", "limited-operator"):
             browser, program, texts = await it.browser(person), it.http(person), {}

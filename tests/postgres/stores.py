@@ -8,20 +8,20 @@ from typing import Any
 
 from osprotocol._foundation.clock import SystemClock
 from osprotocol._lifecycle import commands as c
-from osprotocol._postgres.connections.address import read_address
-from osprotocol._postgres.store import Store
+from osprotocol._postgres.connections.address import parse_address
+from osprotocol._postgres.store import PostgresStore
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import FunctionOperation, Transaction
 from tests.lifecycle.situations import start_command
 
 
 @contextmanager
-def stores(url: str, count: int) -> Iterator[list[Store]]:
+def stores(url: str, count: int) -> Iterator[list[PostgresStore]]:
     """Several processes' stores on one schema."""
-    opened: list[Store] = []
+    opened: list[PostgresStore] = []
     try:
         for _ in range(count):
-            opened.append(Store(read_address(url), SystemClock(), "off"))
+            opened.append(PostgresStore(parse_address(url), SystemClock(), "off"))
             opened[-1].follow()
         yield opened
     finally:
@@ -29,18 +29,18 @@ def stores(url: str, count: int) -> Iterator[list[Store]]:
             store.close()
 
 
-def writer_of(store: Store) -> Any:
+def writer_of(store: PostgresStore) -> Any:
     """The connection of its next commit."""
-    return store._writers._idle[-1][0]
+    return store._write_connections._idle[-1][0]
 
 
-def commit(store: Store, *runs: Callable[[Transaction], Any]) -> CommitBatch:
+def commit(store: PostgresStore, *runs: Callable[[Transaction], Any]) -> CommitBatch:
     """Several operations in one transaction."""
     with store.lock:
         return store.commit([FunctionOperation(run) for run in runs])
 
 
-def start(store: Store, run_id: str, *, owner: int | None = None) -> int:
+def start(store: PostgresStore, run_id: str, *, owner: int | None = None) -> int:
     """Start a run, which `owner` claims at once; gives its key."""
 
     def accept(transaction: Transaction) -> int:
@@ -56,7 +56,7 @@ def start(store: Store, run_id: str, *, owner: int | None = None) -> int:
     return key
 
 
-def join(store: Store) -> int:
+def join(store: PostgresStore) -> int:
     """Be a worker; gives its key."""
 
     def register(transaction: Transaction) -> int:

@@ -14,8 +14,8 @@ from osprotocol import connect
 from osprotocol._foundation.clock import SystemClock
 from osprotocol._postgres import doctor, migrations
 from osprotocol._postgres.connections import connection
-from osprotocol._postgres.connections.address import read_address
-from osprotocol._postgres.store import Store
+from osprotocol._postgres.connections.address import parse_address
+from osprotocol._postgres.store import PostgresStore
 from osprotocol.cli import main
 from osprotocol.errors import EngineError, InvalidOptionError, SchemaTooNewError
 from tests.postgres.harness import new_schema
@@ -28,7 +28,7 @@ pytestmark = pytest.mark.postgres
 def refusal(url: str) -> str:
     """What opening it says."""
     with pytest.raises(EngineError) as told:
-        Store(read_address(url), SystemClock())
+        PostgresStore(parse_address(url), SystemClock())
     line = str(told.value)
     assert "\n" not in line
     return line
@@ -84,7 +84,7 @@ def test_a_schema_name_that_would_need_quotes() -> None:
 
 def test_an_older_server(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """The version that is needed is named."""
-    monkeypatch.setattr(connection, "_OLDEST_SERVER", 99)
+    monkeypatch.setattr(connection, "_MIN_SERVER_VERSION", 99)
     assert "upgrade to 99 or newer" in refusal(server.url)
 
 
@@ -107,8 +107,8 @@ def test_a_role_keeps_its_rights_when_the_schema_is_upgraded(server: Server, mon
     sql(server, f"CREATE ROLE {role} LOGIN")
     with monkeypatch.context() as older:
         older.setattr(migrations, "SCHEMA_VERSION", 1)
-        migrations.prepare(url, [role])
-    migrations.prepare(url, [])
+        migrations.migrate_and_grant(url, [role])
+    migrations.migrate_and_grant(url, [])
     told = f"SELECT has_table_privilege('{role}', '{schema}.labels', 'INSERT')"
     with stores(url, 1) as [store]:
         assert store.loop_reader.rows(told) == [(True,)]
@@ -139,7 +139,7 @@ def test_a_newer_schema(server: Server) -> None:
     with stores(url, 1):
         sql(server, f"INSERT INTO {schema}.migrations (version, oldest) VALUES (99, 99)")
     with pytest.raises(SchemaTooNewError):
-        Store(read_address(url), SystemClock())
+        PostgresStore(parse_address(url), SystemClock())
 
 
 def test_a_database_of_another_encoding(server: Server) -> None:
@@ -169,7 +169,7 @@ def test_the_doctor_names_settings_that_lose_results(server: Server) -> None:
 
 def test_the_doctor_names_a_transaction_that_holds_vacuum_back(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """With the process, and with what ends it."""
-    monkeypatch.setattr(doctor, "_LONG_S", 0)
+    monkeypatch.setattr(doctor, "_MAX_TRANSACTION_AGE_S", 0)
     url = f"{server.url}?schema={new_schema()}"
     with psycopg.connect(server.url) as idle:
         idle.execute("SELECT pg_current_xact_id()")

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from osprotocol import Cancel, Context, connect, workflow
-from osprotocol._postgres.commits.transaction import OutdatedError
+from osprotocol._postgres.commits.transaction import StaleStateError
 from osprotocol._postgres.connections.pipeline import Pipeline
 from osprotocol.errors import CancelVetoedError
 from osprotocol.protocol.limit import Limit
@@ -125,8 +125,8 @@ async def test_a_batch_that_keeps_conflicting_shrinks_and_keeps_its_order(databa
         after = store.before_commit
 
         def conflict_if_large(transaction):
-            if len(list(transaction.altered)) > 20:
-                raise OutdatedError()
+            if len(list(transaction.dirty_runs)) > 20:
+                raise StaleStateError()
             after(transaction)
 
         store.before_commit = conflict_if_large

@@ -30,7 +30,12 @@ async def report() -> None: ...
 
 @pytest.fixture
 def quick_to_rest(monkeypatch):
-    for module, name in ((listener, "_LINGER_S"), (listener, "_REST_S"), (listener, "BEAT_S"), (reader, "_IDLE_S")):
+    for module, name in (
+        (listener, "_LINGER_S"),
+        (listener, "_REST_INTERVAL_S"),
+        (listener, "HEARTBEAT_INTERVAL_S"),
+        (reader, "_IDLE_S"),
+    ):
         monkeypatch.setattr(module, name, 0.02)
 
 
@@ -72,7 +77,7 @@ async def test_a_run_that_ends_before_its_start_returns_needs_no_periodic_check(
         store, has_heard_end = web._engine.store, threading.Event()
         store.follow(3_600)
         await until(lambda: store.counters.external_commits)
-        announce, signal = store._announce, store._signal_threads
+        announce, signal = store._publish_commit, store._wake_blocking_callers
 
         def hear(runs):
             signal(runs)
@@ -80,8 +85,10 @@ async def test_a_run_that_ends_before_its_start_returns_needs_no_periodic_check(
                 has_heard_end.set()
 
         runs_reader = store.open_reader(lambda: False)
-        monkeypatch.setattr(store, "_signal_threads", hear)
-        monkeypatch.setattr(store, "_announce", lambda *args, **more: has_heard_end.wait() and announce(*args, **more))
+        monkeypatch.setattr(store, "_wake_blocking_callers", hear)
+        monkeypatch.setattr(
+            store, "_publish_commit", lambda *args, **more: has_heard_end.wait() and announce(*args, **more)
+        )
         assert await (await web.start(mail, 1)).result == 1
 
 
@@ -120,7 +127,7 @@ async def test_a_worker_of_another_queue_does_not_search_for_a_run(url, trips):
 
 
 def test_release_0_2_0_reads_the_same_runs_from_a_notification_with_workflows():
-    [text] = NotifyPayload({7: 1, 8: 2}, workflows={123}).texts()
+    [text] = NotifyPayload({7: 1, 8: 2}, lane_checksums={123}).texts()
     _ready, _due_at, _has_deleted, _has_workers, runs = json.loads(text)
     assert dict(runs) == {7: 1, 8: 2}
 
@@ -131,4 +138,4 @@ def test_a_notification_of_release_0_2_0_concerns_every_worker():
 
 def test_the_largest_notification_fits():
     runs, workflows = dict.fromkeys(range(2**62, 2**62 + 999), 99_999_999), set(range(2**32 - 50, 2**32))
-    assert max(map(len, NotifyPayload(runs, 999, 2**62, workflows=workflows).texts())) < 8_000
+    assert max(map(len, NotifyPayload(runs, 999, 2**62, lane_checksums=workflows).texts())) < 8_000

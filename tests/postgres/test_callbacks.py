@@ -76,7 +76,7 @@ async def read_as_completed(url, defined, statuses):
 
 
 async def test_a_result_that_was_read_early_waits_for_the_last_callback(url, define, monkeypatch):
-    monkeypatch.setattr(change_router, "_LAST_CHANGE_S", PATIENCE_S)
+    monkeypatch.setattr(change_router, "_LAST_CHANGE_TIMEOUT_S", PATIENCE_S)
     statuses = []
     async with read_as_completed(url, define(), statuses) as (web, run):
         store = web._engine.store
@@ -87,7 +87,7 @@ async def test_a_result_that_was_read_early_waits_for_the_last_callback(url, def
 
 
 async def test_a_result_comes_with_a_warning_if_the_last_change_does_not(url, define, monkeypatch, caplog):
-    monkeypatch.setattr(change_router, "_LAST_CHANGE_S", 0)
+    monkeypatch.setattr(change_router, "_LAST_CHANGE_TIMEOUT_S", 0)
     async with read_as_completed(url, define(), []) as (_, run):
         assert await run.result is None
     assert "its last callbacks were not called" in caplog.text

@@ -115,7 +115,7 @@ async def test_another_connection_notifies_of_the_committed_runs(url: str, opene
         [heard] = hearer.notifies(timeout=PATIENCE_S, stop_after=1)
         [(caller, key)] = hearer.execute(f"SELECT run::int, key FROM {orders(url)}, {url.rpartition('=')[2]}.runs")
     assert heard.pid != caller
-    assert parse_payloads([heard.payload]).first_by_run == {key: 1}
+    assert parse_payloads([heard.payload]).first_event_by_run == {key: 1}
 
 
 async def test_a_run_begins_without_a_scan_while_an_older_transaction_is_open(url: str, monkeypatch: Any) -> None:

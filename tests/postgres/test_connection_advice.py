@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import psycopg
 import pytest
 
-from osprotocol._postgres.connections.connection import _why_not
+from osprotocol._postgres.connections.connection import _describe_connect_error
 from tests.certificates import server_context
 from tests.postgres.conftest import BINARIES
 from tests.postgres.server import Server, free_port
@@ -21,12 +21,14 @@ from tests.postgres.test_bad_input import refusal, sql
     ],
 )
 def test_a_full_server_needs_more_connections(reason: str) -> None:
-    assert "raise max_connections" in _why_not(psycopg.OperationalError(f"connection failed: FATAL:  {reason}"))
+    assert "raise max_connections" in _describe_connect_error(
+        psycopg.OperationalError(f"connection failed: FATAL:  {reason}")
+    )
 
 
 def after_tries(*reasons: str) -> str:
     lines = [f'connection to server at "db", port 5432 failed: FATAL:  {reason}' for reason in reasons]
-    return _why_not(psycopg.OperationalError("\n".join(lines)))
+    return _describe_connect_error(psycopg.OperationalError("\n".join(lines)))
 
 
 def test_a_rejected_token_is_named_although_the_try_without_tls_came_last() -> None:

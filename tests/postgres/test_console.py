@@ -60,9 +60,9 @@ async def test_every_page_takes_at_most_twenty_trips(server, monkeypatch):
     trips, query = [], PostgresReader._query
 
     def noted(self, needs):
-        as_of, found, (name, _) = self._as_of, query(self, needs), needs[0]
+        as_of, found, (name, _) = self._snapshot_watermark, query(self, needs), needs[0]
         if name != "events_since":  # the test client follows all events
-            trips.extend([name] if self._as_of == as_of else ["the watermark", name])
+            trips.extend([name] if self._snapshot_watermark == as_of else ["the watermark", name])
         return found
 
     async with world(given=connect_shared(f"{server.url}?schema={new_schema()}")) as made:

@@ -12,7 +12,7 @@ import pytest
 
 from osprotocol import connect
 from osprotocol._postgres.connections import failover
-from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.address import parse_address
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.queries import Queries
 from osprotocol.errors import SchemaTooNewError, StoreError
@@ -54,7 +54,7 @@ class Opening:
     def connect(self) -> Connection:
         port = self._ports[min(self.tries, len(self._ports) - 1)]
         self.tries += 1
-        return Connection(read_address(f"postgresql://osp@127.0.0.1:{port}/postgres"), Queries("osp"))
+        return Connection(parse_address(f"postgresql://osp@127.0.0.1:{port}/postgres"), Queries("osp"))
 
     def open(self, *set_ups: Callable[[Connection], None]) -> None:
         """Open a first connection. Each try that connects uses the next of `set_ups`, while there is one."""
@@ -86,7 +86,7 @@ def test_a_start_gives_up_after_the_retry_window(server: Server, monkeypatch: py
 
 def test_an_error_that_would_repeat_ends_the_retries(server: Server) -> None:
     def reject(connection: Connection) -> None:
-        raise SchemaTooNewError(connection.shown, 99, 1)
+        raise SchemaTooNewError(connection.display_url, 99, 1)
 
     with pytest.raises(SchemaTooNewError):
         Opening(server.port).open(terminate, reject)

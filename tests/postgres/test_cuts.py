@@ -10,8 +10,8 @@ import pytest
 from osprotocol import connect
 from osprotocol._foundation.clock import SystemClock
 from osprotocol._lifecycle import commands as c
-from osprotocol._postgres.connections.address import read_address
-from osprotocol._postgres.store import Store
+from osprotocol._postgres.connections.address import parse_address
+from osprotocol._postgres.store import PostgresStore
 from osprotocol._store.transaction import Transaction
 from tests.lifecycle.situations import start_command
 from tests.postgres.harness import new_schema
@@ -45,7 +45,7 @@ def test_a_commit_whose_connection_is_cut_happens_once(server: Server, lost: tup
     schema = new_schema()
     with Proxy(server.port) as proxy:
         url = f"postgresql://osp@127.0.0.1:{proxy.port}/postgres?schema={schema}&listen={server.url}"
-        store = Store(read_address(url), SystemClock(), "off")
+        store = PostgresStore(parse_address(url), SystemClock(), "off")
         try:
             key = start(store, "known")
             for number in range(3):  # with statements that are prepared already, and without
@@ -64,7 +64,7 @@ def test_a_group_whose_connection_is_cut_while_it_is_decided_is_decided_again(se
     schema = new_schema()
     with Proxy(server.port) as proxy:
         url = f"postgresql://osp@127.0.0.1:{proxy.port}/postgres?schema={schema}&listen={server.url}"
-        store = Store(read_address(url), SystemClock(), "off")
+        store = PostgresStore(parse_address(url), SystemClock(), "off")
         try:
             key = start(store, "known")
             group = commit(store, starting("new"), losing(proxy, "question"), noting(key), noting(key))
@@ -79,9 +79,9 @@ def test_a_commit_that_somebody_changed_after_is_not_done_again(server: Server) 
     schema = new_schema()
     with Proxy(server.port) as proxy:
         url = f"postgresql://osp@127.0.0.1:{proxy.port}/postgres?schema={schema}&listen={server.url}"
-        ours = Store(read_address(url), SystemClock(), "off")
-        theirs = Store(read_address(f"{server.url}?schema={schema}"), SystemClock(), "off")
-        connected = ours._writers._connect
+        ours = PostgresStore(parse_address(url), SystemClock(), "off")
+        theirs = PostgresStore(parse_address(f"{server.url}?schema={schema}"), SystemClock(), "off")
+        connected = ours._write_connections._connect
         try:
             key = start(ours, "known")
 
@@ -89,7 +89,7 @@ def test_a_commit_that_somebody_changed_after_is_not_done_again(server: Server) 
                 commit(theirs, lambda transaction: transaction.apply(key, c.Cancel("ann", None, graceful=False)))
                 return connected()
 
-            ours._writers._connect = after_the_other
+            ours._write_connections._connect = after_the_other
             operation, _ = commit(ours, noting(key), losing(proxy, "answer")).operations
             assert operation.error is None
             types = [row[4] for row in ours.loop_reader.rows("events_of_run", (key, 0, 100))]
@@ -101,15 +101,15 @@ def test_a_commit_that_somebody_changed_after_is_not_done_again(server: Server) 
 
 async def test_a_worker_whose_registration_is_not_acknowledged_joins_once(server: Server, monkeypatch) -> None:
     """That commit has no event to tell whether it was made, so it is repeated."""
-    send, registrations = Store._send, []
+    send, registrations = PostgresStore._send_commit, []
 
-    def send_and_lose(store: Store, connection: Any, transaction: Any) -> Any:
+    def send_and_lose(store: PostgresStore, connection: Any, transaction: Any) -> Any:
         if not store.owned.worker_key and connection.rows("SELECT id FROM workers", ()):
             registrations.append(transaction)
             proxy.lose_next("answer" if len(registrations) == 1 else "")
         return send(store, connection, transaction)
 
-    monkeypatch.setattr(Store, "_send", send_and_lose)
+    monkeypatch.setattr(PostgresStore, "_send_commit", send_and_lose)
     with Proxy(server.port) as proxy:
         url = f"postgresql://osp@127.0.0.1:{proxy.port}/postgres?schema={new_schema()}&listen={server.url}"
         async with connect(url) as client:

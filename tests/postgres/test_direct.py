@@ -12,7 +12,7 @@ import pytest
 import osprotocol
 from osprotocol import blocking, connect, task
 from osprotocol._blocking import direct
-from osprotocol._blocking.call import Call
+from osprotocol._blocking.call import BlockingCall
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.connections.pipeline import Pipeline
 from osprotocol.errors import IdempotencyConflictError, RunFailedError, RunNotFoundError, StepTimedOutError
@@ -59,12 +59,12 @@ def before_next_commit(monkeypatch, act):
 
 
 def test_a_start_and_its_typed_result_do_not_use_the_loop(runs, url, monkeypatch):
-    monkeypatch.delattr(Call, "wait")
+    monkeypatch.delattr(BlockingCall, "wait")
     assert finish(url, runs.start(share, 2)).result() == Decimal("1.5")
 
 
 def test_a_caller_that_waits_is_woken_without_the_loop(runs, url, monkeypatch):
-    monkeypatch.delattr(Call, "wait")
+    monkeypatch.delattr(BlockingCall, "wait")
     run = runs.start(share, 1)
     with ThreadPoolExecutor(1) as pool:
         pool.submit(finish, url, run)

@@ -33,7 +33,7 @@ def checked(messages):
 
 
 async def test_findings_that_only_harm_hide_no_check(server, monkeypatch):
-    monkeypatch.setattr(doctor, "_LONG_S", 0)
+    monkeypatch.setattr(doctor, "_MAX_TRANSACTION_AGE_S", 0)
     url, schema = await in_use(server)
     with psycopg.connect(server.url, autocommit=True) as other:
         other.execute(f"DROP INDEX {schema}.runs_kept")
@@ -48,7 +48,7 @@ async def test_findings_that_only_harm_hide_no_check(server, monkeypatch):
 
 
 def test_the_application_is_named_before_the_advice_to_end_it(primary, monkeypatch):
-    monkeypatch.setattr(doctor, "_LONG_S", 0)
+    monkeypatch.setattr(doctor, "_MAX_TRANSACTION_AGE_S", 0)
     with psycopg.connect(primary.url, application_name="pg_dump") as backup:
         backup.execute("SELECT pg_current_xact_id()")
         [message] = [finding.message for finding in doctor.examine(primary.url) if finding.check == "transactions"]

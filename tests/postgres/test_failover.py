@@ -13,8 +13,8 @@ import pytest
 from osprotocol import Client, Context, connect, workflow
 from osprotocol._foundation.clock import SystemClock
 from osprotocol._postgres.connections import failover
-from osprotocol._postgres.connections.address import read_address
-from osprotocol._postgres.store import Store
+from osprotocol._postgres.connections.address import parse_address
+from osprotocol._postgres.store import PostgresStore
 from osprotocol.errors import EngineError, RunNotFoundError
 from tests.postgres.server import Server
 from tests.postgres.stores import commit, noting, start
@@ -67,7 +67,7 @@ async def test_runs_go_on_without_a_restart(primary: Server, standby: Server, tm
 def test_a_crash_takes_nothing_that_was_told(primary: Server, durability: str) -> None:
     """Workers outlive the server, and go on with what they were told."""
     primary.set("wal_writer_delay", "10s")  # else it brings everything to the disk soon
-    store = Store(read_address(primary.url), SystemClock(), durability)
+    store = PostgresStore(parse_address(primary.url), SystemClock(), durability)
     try:
         key = start(store, "run")
         commit(store, noting(key))
@@ -89,7 +89,7 @@ async def test_a_primary_that_hangs_is_left_for_the_one_that_took_its_place(
     primary: Server, standby: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its machine still acknowledges what is sent, so that the system does not say that nobody is there."""
-    monkeypatch.setattr(failover, "_SLOW_S", 0.5)
+    monkeypatch.setattr(failover, "_HANGING_AFTER_S", 0.5)
     monkeypatch.setattr(failover, "_CHECK_EVERY_S", 0.1)
     ledger = Ledger(tmp_path / "ledger")
     async with connect(url_of(standby, primary)) as client:
@@ -123,7 +123,7 @@ async def test_a_run_that_a_deposed_primary_does_not_know_is_not_taken_for_delet
     primary: Server, standby: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A primary that hung takes writes for a moment until it is told that it leads no more."""
-    monkeypatch.setattr(failover, "_SLOW_S", 0.5)
+    monkeypatch.setattr(failover, "_HANGING_AFTER_S", 0.5)
     monkeypatch.setattr(failover, "_CHECK_EVERY_S", 0.1)
     async with connect(url_of(primary, standby)) as client:
         primary.signal(signal.SIGSTOP)
@@ -148,7 +148,7 @@ async def test_waiting_for_a_run_that_a_failover_lost_raises(
     primary: Server, standby: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With asynchronous replication, the standby may take over without the newest commits."""
-    monkeypatch.setattr(failover, "_BEHIND_S", 0.1)
+    monkeypatch.setattr(failover, "_REJECT_BEHIND_S", 0.1)
     primary.set("synchronous_standby_names", "")
     async with connect(url_of(primary, standby), worker=False) as client:
         await asyncio.to_thread(standby.stop, "fast")

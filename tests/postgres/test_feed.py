@@ -14,7 +14,7 @@ import pytest
 from osprotocol._postgres.changes.listener import NotificationListener
 from osprotocol._postgres.commits.transaction import PostgresTransaction
 from osprotocol._postgres.reads.watermark import UNKNOWN
-from osprotocol._postgres.store import Store
+from osprotocol._postgres.store import PostgresStore
 from osprotocol._store.queries import ALL_ROWS
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
@@ -25,18 +25,18 @@ pytestmark = pytest.mark.postgres
 
 
 @pytest.fixture
-def store(server: Server) -> Iterator[Store]:
+def store(server: Server) -> Iterator[PostgresStore]:
     """A process that has an empty schema open."""
     with stores(f"{server.url}?schema={new_schema()}", 1) as [opened]:
         yield opened
 
 
-def told(store: Store) -> list[int]:
+def told(store: PostgresStore) -> list[int]:
     """The numbers of all events that a reader gets."""
     return [row[0] for row in store.loop_reader.rows("events_since", (0, 100))]
 
 
-def take_number(store: Store, connection: psycopg.Connection) -> int:
+def take_number(store: PostgresStore, connection: psycopg.Connection) -> int:
     """Begin to commit an event, which then has a number that nobody can see."""
     connection.execute("SELECT pg_current_xact_id()")
     row = connection.execute(f"SELECT nextval('{store.address.schema}.journal_ids')").fetchone()
@@ -44,7 +44,7 @@ def take_number(store: Store, connection: psycopg.Connection) -> int:
     return int(row[0])
 
 
-def test_what_comes_after_a_commit_under_way_waits_for_it(server: Server, store: Store) -> None:
+def test_what_comes_after_a_commit_under_way_waits_for_it(server: Server, store: PostgresStore) -> None:
     """A reader that got the later event first would never ask for the earlier one."""
     start(store, "first")
     before = told(store)
@@ -56,14 +56,14 @@ def test_what_comes_after_a_commit_under_way_waits_for_it(server: Server, store:
 
 
 @pytest.mark.parametrize("sql", ["CREATE TEMPORARY TABLE imported AS SELECT 1", "SELECT * FROM pg_sequences"])
-def test_an_unrelated_transaction_holds_nothing_back(server: Server, store: Store, sql: str) -> None:
+def test_an_unrelated_transaction_holds_nothing_back(server: Server, store: PostgresStore, sql: str) -> None:
     with psycopg.connect(server.url) as unrelated:
         unrelated.execute(sql)
         start(store, "run")
         assert told(store) == [1]
 
 
-def test_a_prepared_transaction_is_waited_for(server: Server, store: Store) -> None:
+def test_a_prepared_transaction_is_waited_for(server: Server, store: PostgresStore) -> None:
     with psycopg.connect(server.url) as slow:
         slow.tpc_begin(store.address.schema)
         take_number(store, slow)
@@ -75,7 +75,7 @@ def test_a_prepared_transaction_is_waited_for(server: Server, store: Store) -> N
     assert (before, prepared, told(store)) == ([], [], [2])
 
 
-def test_a_scan_goes_back_only_when_an_open_start_has_ended(server: Server, store: Store) -> None:
+def test_a_scan_goes_back_only_when_an_open_start_has_ended(server: Server, store: PostgresStore) -> None:
     with closing(store._new_connection()) as connection:
         start(store, "first")
         before = UNKNOWN.next(connection)
@@ -88,7 +88,7 @@ def test_a_scan_goes_back_only_when_an_open_start_has_ended(server: Server, stor
 
 
 @pytest.mark.parametrize("rounds", [60, pytest.param(10_000, marks=pytest.mark.long)])
-def test_no_event_is_skipped_however_commits_overlap(server: Server, store: Store, rounds: int) -> None:
+def test_no_event_is_skipped_however_commits_overlap(server: Server, store: PostgresStore, rounds: int) -> None:
     schema = store.address.schema
     insert = f"""INSERT INTO {schema}.journal (id, run, number, at, type, checksum)
     SELECT nextval('{schema}.journal_ids'), 0, %s, 0, 'runs.deleted', 0 FROM pg_current_xact_id()"""
@@ -116,7 +116,7 @@ def test_no_event_is_skipped_however_commits_overlap(server: Server, store: Stor
     assert read[1:] == [row[0] for row in reader.rows("visible_heads_since", (0, ALL_ROWS))]
 
 
-def test_numbers_that_a_crash_took_back_are_waited_for_again(server: Server, store: Store) -> None:
+def test_numbers_that_a_crash_took_back_are_waited_for_again(server: Server, store: PostgresStore) -> None:
     """What no commit had brought to the disk is forgotten; a server that starts again gives the same numbers."""
     start(store, "first")
     last = max(told(store))
@@ -136,9 +136,9 @@ def test_numbers_that_a_crash_took_back_are_waited_for_again(server: Server, sto
 
 async def test_what_happens_before_a_process_listens_is_found(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """A client may read a run and wait for its end before its connection for notifications is there."""
-    url, may_listen, work = f"{server.url}?schema={new_schema()}", threading.Event(), NotificationListener._work
+    url, may_listen, work = f"{server.url}?schema={new_schema()}", threading.Event(), NotificationListener._run
     with stores(url, 1) as [one]:
-        monkeypatch.setattr(NotificationListener, "_work", lambda self: (may_listen.wait(), work(self)))
+        monkeypatch.setattr(NotificationListener, "_run", lambda self: (may_listen.wait(), work(self)))
         key = start(one, "watched")
         with stores(url, 1) as [late]:
             commit(one, noting(key))
@@ -153,11 +153,11 @@ async def test_what_a_process_did_not_live_to_tell_is_found(server: Server, monk
         key = start(killed, "watched")
         await until(lambda: key in other.change_queue.take())
         monkeypatch.setattr(PostgresTransaction, "notify_payload", lambda self, me: None)
-        other.pending_work.take_ready()
+        other.work_hints.take_ready()
 
         def is_found() -> bool:
             commit(killed, noting(key))
             return key in other.change_queue.take()
 
         await until(is_found)
-        assert other.pending_work.ready
+        assert other.work_hints.ready_count

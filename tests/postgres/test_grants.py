@@ -53,12 +53,12 @@ def schema(server: Server) -> Iterator[Schema]:
 
 
 def test_a_role_may_execute_every_function(schema: Schema) -> None:
-    migrations.prepare(schema.owner_url, [schema.worker])
+    migrations.migrate_and_grant(schema.owner_url, [schema.worker])
     assert schema.denied_functions() == []
 
 
 async def test_a_role_executes_a_run_that_waits_for_an_approval(schema: Schema) -> None:
-    migrations.prepare(schema.owner_url, [schema.worker])
+    migrations.migrate_and_grant(schema.owner_url, [schema.worker])
     async with asyncio.timeout(PATIENCE_S), connect(schema.worker_url):
         run = await until(await publish.start(), lambda run: run.requests or run.status.is_final)
         await run.approve()
@@ -68,16 +68,16 @@ async def test_a_role_executes_a_run_that_waits_for_an_approval(schema: Schema) 
 def test_a_role_gets_the_functions_of_later_migrations(schema: Schema, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as older:
         older.setattr(migrations, "SCHEMA_VERSION", 1)
-        migrations.prepare(schema.owner_url, [schema.worker])
-    migrations.prepare(schema.owner_url, [])
+        migrations.migrate_and_grant(schema.owner_url, [schema.worker])
+    migrations.migrate_and_grant(schema.owner_url, [])
     assert schema.denied_functions() == []
 
 
 def test_an_upgrade_grants_the_table_of_checkpoints(schema: Schema, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as older:
         older.setattr(migrations, "SCHEMA_VERSION", 22)
-        migrations.prepare(schema.owner_url, [schema.worker])
-    migrations.prepare(schema.owner_url, [])
+        migrations.migrate_and_grant(schema.owner_url, [schema.worker])
+    migrations.migrate_and_grant(schema.owner_url, [])
     for right in ("SELECT", "INSERT", "UPDATE", "DELETE"):
         question = schema.worker, f"{schema.name}.checkpoints", right
         assert schema.superuser.execute("SELECT has_table_privilege(%s, %s, %s)", question).fetchall() == [(True,)]
@@ -88,16 +88,16 @@ def test_an_upgrade_adds_the_functions_that_a_release_did_not_grant(
 ) -> None:
     with monkeypatch.context() as older:
         older.setattr(migrations, "SCHEMA_VERSION", 19)
-        migrations.prepare(schema.owner_url, [schema.worker])
+        migrations.migrate_and_grant(schema.owner_url, [schema.worker])
     schema.superuser.execute(f"REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA {schema.name} FROM {schema.worker}")
-    migrations.prepare(schema.owner_url, [])
+    migrations.migrate_and_grant(schema.owner_url, [])
     assert schema.denied_functions() == []
 
 
 def test_a_restricted_function_of_another_owner_is_left_alone(schema: Schema) -> None:
     """An extension in the same schema has such functions, and the schema's owner cannot grant them."""
-    migrations.prepare(schema.owner_url, [])
+    migrations.migrate_and_grant(schema.owner_url, [])
     schema.superuser.execute(f"CREATE FUNCTION {schema.name}.reset_statistics() RETURNS int RETURN 1")
     schema.superuser.execute(f"REVOKE EXECUTE ON FUNCTION {schema.name}.reset_statistics FROM PUBLIC")
-    migrations.prepare(schema.owner_url, [schema.worker])
+    migrations.migrate_and_grant(schema.owner_url, [schema.worker])
     assert schema.denied_functions() == ["reset_statistics"]

@@ -102,8 +102,8 @@ async def due_timers(client: Client, engine: EmbeddedEngine, count: int) -> Act:
 
     def sweep(transaction: Transaction) -> None:
         transaction.now += 2 * 3_600_000_000
-        engine.timers._do_due(transaction)
-        assert len(list(transaction.altered)) == count
+        engine.timers._fire_due(transaction)
+        assert len(list(transaction.dirty_runs)) == count
 
     return lambda: engine.writer.execute(sweep)
 
@@ -115,7 +115,7 @@ async def due_schedules(client: Client, engine: EmbeddedEngine, count: int) -> A
     def sweep(transaction: Transaction) -> None:
         transaction.now += 3_601_000_000
         schedules.start_due(transaction, engine.worker.starts, engine.writer.errors, lambda name: True)
-        assert len(list(transaction.altered)) == count
+        assert len(list(transaction.dirty_runs)) == count
 
     return lambda: engine.writer.execute(sweep)
 

@@ -34,7 +34,7 @@ async def outpaced(url):
     """Yield the engine of a worker whose quicker peer is full by now."""
     async with connect(url) as peer, connect(url) as client:
         peer._engine.worker.claimer.free_slots = 0
-        await until(lambda: client._engine.worker.claimer._share.costs)
+        await until(lambda: client._engine.worker.claimer._fair_share.costs)
         await lose_races(client._engine)
         assert client._engine.router.may_lag()
         yield client._engine
@@ -67,14 +67,14 @@ async def test_an_outpaced_worker_takes_the_runs_that_nobody_else_takes(url, run
 
 @pytest.mark.parametrize(
     ("news", "wakes"),
-    [({}, False), ({"has_workers": True}, True), ({"has_deleted": True}, True), ({"due_at": 2**62}, True)],
+    [({}, False), ({"has_worker_changes": True}, True), ({"has_deleted": True}, True), ({"due_at": 2**62}, True)],
 )
 async def test_a_run_that_is_gone_wakes_an_outpaced_worker_only_with_other_news(url, news, wakes):
     async with outpaced(url) as engine:
         store, waking_threads = engine.store, []
         store.wake_readers = lambda: waking_threads.append(threading.current_thread())
         with closing(store._new_connection()) as connection:
-            store.read_changes(connection, NotifyPayload({7: 1}, ready=1, **news))
+            store.read_changes(connection, NotifyPayload({7: 1}, ready_count=1, **news))
         del store.wake_readers
     assert (threading.current_thread() in waking_threads) == wakes
 

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.address import parse_address
 from osprotocol._transfer import save
 from tests.postgres.clock import SharedClock
 from tests.postgres.harness import SharedClient, empty_databases
@@ -29,7 +29,7 @@ class SharedApp(App):
 
     async def check(self):
         self.path.unlink(missing_ok=True)
-        await asyncio.to_thread(save, read_address(self.url), self.path, self.clock.now())
+        await asyncio.to_thread(save, parse_address(self.url), self.path, self.clock.now())
         return await super().check()
 
 

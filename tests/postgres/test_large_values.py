@@ -11,11 +11,11 @@ import pytest
 from osprotocol import Context, _transfer, connect, step, workflow
 from osprotocol._engine.runs import retention
 from osprotocol._lifecycle import commands as c
-from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.address import parse_address
 from osprotocol._postgres.doctor import examine
-from osprotocol._postgres.store import Store
+from osprotocol._postgres.store import PostgresStore
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.large import Large, placeholder_for
+from osprotocol._values.large import LoadedRecord, placeholder_for
 from tests.lifecycle.situations import start_command
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
@@ -39,7 +39,7 @@ async def moved(ctx: Context, given: str) -> int:
     return len(given) + len(loaded)
 
 
-def start(store: Store, run_id: str, value: Large) -> int:
+def start(store: PostgresStore, run_id: str, value: LoadedRecord) -> int:
     """A run that has ended, with a large input; gives its key."""
 
     def accept(transaction: Transaction) -> int:
@@ -59,12 +59,12 @@ def test_a_value_stays_while_anybody_has_it(server: Server) -> None:
     value, missing, errors = placeholder_for(b'"%b"' % (b"x" * 300_000)), list[str](), list[BaseException]()
     with stores(f"{server.url}?schema={new_schema()}", 3) as [*two, looker]:
 
-        def come_and_go(store: Store, name: str) -> None:
+        def come_and_go(store: PostgresStore, name: str) -> None:
             try:
                 for turn in range(_ROUNDS):
                     run = f"{name}{turn}"
                     key = start(store, run, value)
-                    if store.loop_reader.value(value[12:76]) != value.data:
+                    if store.loop_reader.large_value(value[12:76]) != value.data:
                         missing.append(run)
                     request = retention.DeleteRequest(store.loop_reader.load(key), None)
                     group = commit(store, partial(retention.delete, requests=[request]))
@@ -82,7 +82,7 @@ def test_a_value_stays_while_anybody_has_it(server: Server) -> None:
         assert (errors, missing) == ([], [])
         assert looker.loop_reader.rows("count_values") == [(0, 0)]
         start(looker, "last", value)
-        assert looker.loop_reader.value(value[12:76]) == value.data
+        assert looker.loop_reader.large_value(value[12:76]) == value.data
 
 
 async def test_they_are_moved_and_backed_up(server: Server, tmp_path: Path) -> None:
@@ -93,7 +93,7 @@ async def test_they_are_moved_and_backed_up(server: Server, tmp_path: Path) -> N
         async for event in run.events():
             if event.type == "request.opened":
                 break
-    _transfer.move(tmp_path / "runs.db", read_address(url))
+    _transfer.move(tmp_path / "runs.db", parse_address(url))
     assert [one.level for one in examine(url) if one.check == "values"] == ["good"]
     async with connect(url, worker=False) as client:
         await client.backup(tmp_path / "copy.db")

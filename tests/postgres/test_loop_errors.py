@@ -18,10 +18,10 @@ pytestmark = pytest.mark.postgres
 async def test_a_worker_hears_others_after_errors_and_foreign_notifications(
     server: Server, faults: Faults, monkeypatch
 ) -> None:
-    monkeypatch.setattr(listener, "_AGAIN_S", 0)
+    monkeypatch.setattr(listener, "_RECONNECT_DELAY_S", 0)
     schema = new_schema()
     url = f"{server.url}?schema={schema}"
-    faults.inject(listener.NotificationListener, "_listen", lambda *_: faults.raised < 3)
+    faults.inject(listener.NotificationListener, "_take_notifications", lambda *_: faults.raised < 3)
     async with connect(url) as client:
         await until(lambda: faults.raised == 3)
         with psycopg.connect(server.url, autocommit=True) as other:
@@ -42,5 +42,5 @@ async def test_the_watch_for_a_failover_survives_errors(faults: Faults, monkeypa
     watch = failover.Failover(faults.fail, lambda _: False, lambda _: None)
     watch._connections = [type("Hanging", (), {"asked_at": -1e9})()]
     await until(lambda: faults.raised > 2)
-    watch.end()
+    watch.close()
     assert faults.logged == 1

@@ -23,7 +23,7 @@ pytestmark = pytest.mark.postgres
 
 @pytest.fixture(autouse=True)
 def accept_losses_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(failover, "_BEHIND_S", 0)
+    monkeypatch.setattr(failover, "_REJECT_BEHIND_S", 0)
 
 
 @workflow(name="rewound")

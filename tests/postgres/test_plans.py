@@ -8,7 +8,7 @@ import pytest
 from osprotocol import Context, connect, current_step, step, workflow
 from osprotocol._client.engine_access import engine_of
 from osprotocol._engine.views.period_medians import answers_since, median_duration
-from osprotocol._postgres.migrations import prepare
+from osprotocol._postgres.migrations import migrate_and_grant
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.processes.waiting import until
@@ -50,7 +50,7 @@ async def test_no_table_that_grows_is_read_from_end_to_end(server: Server) -> No
     """Small tables are, because that is quicker; here the server does it only where there is no index."""
     schema = new_schema()
     url = f"{server.url}?schema={schema}&application_name={schema}&options=-cenable_seqscan%3Doff"
-    prepare(url, [])  # which reads each table once for each index
+    migrate_and_grant(url, [])  # which reads each table once for each index
     before = await scans(server, schema)
     async with connect(url) as client:
         run = await client.start(planned, "well")
@@ -93,7 +93,7 @@ async def test_checkpoints_are_found_by_an_index(server: Server) -> None:
     """A run stores, shows, loads and deletes one, and a prune looks for more."""
     schema = new_schema()
     url = f"{server.url}?schema={schema}&application_name={schema}&options=-cenable_seqscan%3Doff"
-    prepare(url, [])
+    migrate_and_grant(url, [])
     before = await scans(server, schema)
     async with connect(url) as client:
         run = await client.start(importing)

@@ -12,7 +12,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import decide
 from osprotocol._postgres.commits.transaction import PostgresTransaction
 from osprotocol._postgres.connections.pipeline import Pipeline
-from osprotocol._postgres.new_runs import IDENTITY, NewRuns
+from osprotocol._postgres.new_runs import IDENTITY, NewRunPredictor
 from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol.errors import StoreError
 from tests.lifecycle.situations import SECOND, start_command
@@ -48,10 +48,10 @@ def new_state(key=1, **options):
 
 
 def prediction(run, *examples):
-    new_runs, payload = NewRuns(), NotifyPayload()
+    new_runs, payload = NewRunPredictor(), NotifyPayload()
     for example in examples:
         new_runs.learn(example)
-    payload.note(run, run.event)
+    payload.add_changed_run(run, run.event)
     return new_runs.predict(payload)
 
 
@@ -96,7 +96,7 @@ def test_some_runs_are_no_examples(options):
 
 
 def test_a_run_that_is_ready_again_is_not_predicted():
-    assert prediction(new_state(2).but(event=5), new_state(1)) is None
+    assert prediction(new_state(2).replace(event=5), new_state(1)) is None
 
 
 def test_the_tests_vary_every_column_of_the_identity():
@@ -130,7 +130,7 @@ def test_a_run_with_other_options_stays_as_it_is(store, options):
     predicted = predicted_after(store, {})
     assert claim(store, predicted)
     other = stored(store, 3, **options)
-    assert claim(store, predicted.but(key=3)) == []
+    assert claim(store, predicted.replace(key=3)) == []
     assert store.loop_reader.load(3) == other is not None
 
 
@@ -151,21 +151,21 @@ def test_a_run_that_was_created_after_the_instant_of_its_claim_is_left_to_the_se
     predicted = predicted_after(store, {})
     assert claim(store, predicted)
     commit(store, start_with_a_clock_that_is_ahead)
-    assert claim(store, predicted.but(key=3)) == []
+    assert claim(store, predicted.replace(key=3)) == []
     commit(store, lambda transaction: transaction.apply(3, c.Claim(7)))
     run = store.loop_reader.load(3)
     assert run.started_at == run.created_at
 
 
 def test_a_notification_of_a_run_that_does_not_exist_writes_nothing(store):
-    assert claim(store, predicted_after(store, {}).but(key=3)) == []
+    assert claim(store, predicted_after(store, {}).replace(key=3)) == []
     assert store.loop_reader.rows("events_of_run", (3, 0, 9)) == []
 
 
 def test_a_new_run_does_not_overtake_one_whose_notification_is_late(store):
     predicted = predicted_after(store, {})
     stored(store, 3)
-    assert claim(store, predicted.but(key=3)) == []
+    assert claim(store, predicted.replace(key=3)) == []
 
 
 def test_a_run_that_another_worker_has_locked_is_not_waited_for(store):
@@ -233,9 +233,9 @@ class Site:
 
     def announce(self, run):
         payload = NotifyPayload()
-        payload.note(self.engine.store.loop_reader.find(run.id), 1)
+        payload.add_changed_run(self.engine.store.loop_reader.find(run.id), 1)
         self.engine.store.worker_status_check.mark_done()
-        self.claimer.on_announced(1, self.engine.store._new_runs.predict(payload))
+        self.claimer.on_announced(1, self.engine.store._new_run_predictor.predict(payload))
 
     async def result_of(self, word):
         run = await self.start(word)
@@ -320,6 +320,6 @@ async def test_a_paused_workflow_is_not_claimed(url):
 async def test_a_run_that_was_left_to_others_is_found_with_the_next_new_one(url):
     async with site_at(url) as site:
         await site.client.start(workflow(name="predicted.left")(echo), "left")
-        site.claimer._share.wait(3_600)
+        site.claimer._fair_share.wait(3_600)
         await site.result_of("new")
         assert calls == ["left", "new"]

@@ -48,14 +48,14 @@ def published(server: Server) -> Iterator[SimpleNamespace]:
 
 def test_every_table_has_a_replica_identity(published: SimpleNamespace) -> None:
     url = f"{published.url}?schema={new_schema()}"
-    migrations.prepare(url, [])
+    migrations.migrate_and_grant(url, [])
     assert sql(url, _TABLES_WITHOUT_IDENTITY) == []
 
 
 @pytest.mark.parametrize("release", RELEASES[1:])
 def test_every_table_has_a_replica_identity_after_an_upgrade(published: SimpleNamespace, release: str) -> None:
     url = databases.load_postgres(dumps.path_of(release, "postgres"), published.url, new_schema())
-    assert migrations.prepare(url, []) == migrations.SCHEMA_VERSION
+    assert migrations.migrate_and_grant(url, []) == migrations.SCHEMA_VERSION
     assert sql(url, _TABLES_WITHOUT_IDENTITY) == []
 
 

@@ -12,10 +12,10 @@ import pytest
 
 from osprotocol import RunStatus
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS
-from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.address import parse_address
 from osprotocol._postgres.migrations import MIGRATIONS
 from osprotocol._postgres.queries import QUERIES, Queries
-from osprotocol._postgres.store import Store
+from osprotocol._postgres.store import PostgresStore
 from osprotocol._sqlite import database
 from osprotocol._sqlite.queries import QUERIES as SQLITE_QUERIES
 from osprotocol._store.queries import read_queries
@@ -37,14 +37,14 @@ def in_sqlite() -> apsw.Connection:
 
 
 @pytest.fixture(scope="module")
-def store(server: Server) -> Iterator[Store]:
+def store(server: Server) -> Iterator[PostgresStore]:
     """One store for all of this module."""
     with stores(f"{server.url}?schema={new_schema()}", 1) as [opened]:
         yield opened
 
 
 @pytest.mark.parametrize("name", SHARED)
-def test_a_query_has_the_same_parameters_and_columns_in_both(store: Store, name: str) -> None:
+def test_a_query_has_the_same_parameters_and_columns_in_both(store: PostgresStore, name: str) -> None:
     """Whoever asks needs not know which store answers."""
     known = apsw.ext.query_info(in_sqlite(), SQLITE_QUERIES[name])
     session = store._new_connection()
@@ -59,7 +59,7 @@ def test_a_query_has_the_same_parameters_and_columns_in_both(store: Store, name:
         session.close()
 
 
-def test_every_query_of_our_own_can_be_asked(store: Store) -> None:
+def test_every_query_of_our_own_can_be_asked(store: PostgresStore) -> None:
     """Those of PostgreSQL alone are understood, too."""
     session = store._new_connection()
     queries = Queries(store.address.schema)
@@ -72,7 +72,7 @@ def test_every_query_of_our_own_can_be_asked(store: Store) -> None:
     assert refused == {}
 
 
-def test_the_tables_have_the_same_columns(store: Store) -> None:
+def test_the_tables_have_the_same_columns(store: PostgresStore) -> None:
     """A file can be copied into a schema, table by table."""
     rows = store.loop_reader.rows(
         "SELECT table_name, column_name FROM information_schema.columns "
@@ -97,10 +97,10 @@ def test_the_schema_is_in_front_of_each_table() -> None:
     """Nothing depends on a search path, which poolers share among their clients."""
     text = Queries("mine")["forget_workers"]
     assert text.count('"mine".') == 4
-    assert read_address("postgresql://h/db?schema=mine&sslmode=require").url == "postgresql://h/db?sslmode=require"
+    assert parse_address("postgresql://h/db?schema=mine&sslmode=require").url == "postgresql://h/db?sslmode=require"
 
 
-def test_the_check_of_runs_accepts_the_same_rows_as_those_of_version_1(store: Store) -> None:
+def test_the_check_of_runs_accepts_the_same_rows_as_those_of_version_1(store: PostgresStore) -> None:
     table = MIGRATIONS[1].partition("CREATE TABLE {schema}.runs")[2].partition("\n);")[0] + ",\n"
     checks = re.findall(r"CHECK (\(.*?\)),\n", table, flags=re.DOTALL)
     valid: dict[str, object] = dict.fromkeys(RUN_COLUMNS, 0) | {"event": 1, "status": "pending", "cancel": "none"}

@@ -10,7 +10,7 @@ import pytest
 
 from osprotocol import Context, connect, task, workflow
 from osprotocol._lifecycle import commands as c
-from osprotocol._postgres.commits.read_cache import TRIGGERED, only_reads
+from osprotocol._postgres.commits.read_cache import DEPENDENT_TABLES, only_reads
 from osprotocol._postgres.queries import QUERIES
 from osprotocol._postgres.reads.batches import rows_by_need
 from osprotocol._sqlite.queries import QUERIES as SHARED
@@ -101,7 +101,7 @@ def test_a_ready_run_is_announced_again_after_the_deletion_of_its_parts_has_lock
         key, announced = start(store, "run"), []
 
         def delete(transaction):
-            expired_parts.delete(transaction, [expired_parts.Deletion(key, None, 1)])
+            expired_parts.delete_parts(transaction, [expired_parts.Deletion(key, None, 1)])
             announced.append(transaction.notify_payload(None).ready)
 
         commit(store, delete)
@@ -144,7 +144,9 @@ def test_the_cache_knows_every_table_that_changes_with_another(url, server):
     found = {
         (table, one) for table, text in rows for one in re.findall(r"(?:INTO|UPDATE|DELETE FROM) \S+\.(\w+)", text)
     }
-    assert {pair for pair in found if pair[0] != pair[1]} == {(a, b) for a in TRIGGERED for b in TRIGGERED[a]}
+    assert {pair for pair in found if pair[0] != pair[1]} == {
+        (a, b) for a in DEPENDENT_TABLES for b in DEPENDENT_TABLES[a]
+    }
 
 
 def test_every_read_of_shared_code_can_be_asked_for_many_arguments(url):
@@ -153,7 +155,7 @@ def test_every_read_of_shared_code_can_be_asked_for_many_arguments(url):
         connection = writer_of(store)
         wire = connection.session.pgconn
         for query in filter(only_reads, sorted(QUERIES.keys() & SHARED.keys())):
-            wire.prepare(b"", connection.call(query).sql.encode())
+            wire.prepare(b"", connection.statement(query).sql.encode())
             described = wire.describe_prepared(b"")
             are_texts = [described.param_type(n) == 25 for n in range(described.nparams)]
             needs = [(query, tuple(text if is_text else len(text) for is_text in are_texts)) for text in ("[]", "[ ]")]

@@ -224,7 +224,9 @@ async def test_a_step_waits_for_the_receipt_that_it_finds(pair: Pair) -> None:
     def call(options: str, result: str) -> Any:
         url = pair.primary.url.replace("postgresql:", "postgresql+psycopg:")
         sessions = sessionmaker(create_engine(f"{url}?{options}", poolclass=NullPool))
-        return with_sqlalchemy.call(sessions, Receipt("key", "step", str, lambda text: (text, text)), lambda _: result)
+        return with_sqlalchemy.call_in_transaction(
+            sessions, Receipt("key", "step", str, lambda text: (text, text)), lambda _: result
+        )
 
     with pair.frozen_standby():
         call(_LOCAL, "first")
@@ -237,7 +239,7 @@ async def test_only_a_call_that_writes_nothing_pays_for_a_standby(
     pair: Pair, server: Server, has_standby: bool, key: str | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     waits: list[Connection] = []
-    monkeypatch.setattr(replication, "_TRUSTED_S", 1e9)
+    monkeypatch.setattr(replication, "_NO_STANDBY_TTL_S", 1e9)
     monkeypatch.setattr(Connection, "wait_for_standby", lambda self: waits.append(self))
     async with connect(
         f"{(pair.primary if has_standby else server).url}?schema={new_schema()}", worker=False
@@ -254,8 +256,8 @@ def test_the_doctor_reports_commits_that_do_not_wait(pair: Pair) -> None:
 
 @pytest.mark.parametrize("role", ["osp", "unprivileged"])
 def test_the_doctor_reports_an_old_snapshot(pair: Pair, role: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(doctor, "_LONG_S", 0)
-    monkeypatch.setattr(doctor, "_MANY_TRANSACTIONS", 0)
+    monkeypatch.setattr(doctor, "_MAX_TRANSACTION_AGE_S", 0)
+    monkeypatch.setattr(doctor, "_MAX_XID_AGE", 0)
     url = pair.primary.url
     with psycopg.connect(url, autocommit=True) as holder, psycopg.connect(url, autocommit=True) as owner:
         holder.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SELECT 1")

@@ -45,7 +45,11 @@ def trips(monkeypatch):
 
     monkeypatch.setattr(Queries, "__getitem__", named)
     monkeypatch.setattr(Pipeline, "exchange", counting)
-    for module, name in ((listener, "BEAT_S"), (listener, "_CHECK_EVERY_S"), (heartbeat, "_LATE_S")):
+    for module, name in (
+        (listener, "HEARTBEAT_INTERVAL_S"),
+        (listener, "_CHECK_EVERY_S"),
+        (heartbeat, "_LATE_AFTER_S"),
+    ):
         monkeypatch.setattr(module, name, 3_600.0)
     return counted
 
@@ -58,7 +62,7 @@ def database(server):
 @pytest.fixture
 def distant(monkeypatch):
     """Answers arrive some loop iterations late. A local server's may overtake the loop, and split a batch by chance."""
-    do = DatabaseThread.do
+    do = DatabaseThread.submit
 
     def deliver(done, iterations, outcome):
         if iterations:
@@ -66,7 +70,7 @@ def distant(monkeypatch):
         else:
             done(outcome)
 
-    monkeypatch.setattr(DatabaseThread, "do", lambda self, job, done: do(self, job, partial(deliver, done, 30)))
+    monkeypatch.setattr(DatabaseThread, "submit", lambda self, job, done: do(self, job, partial(deliver, done, 30)))
 
 
 @pytest.fixture

@@ -13,10 +13,10 @@ import psycopg
 import pytest
 
 from osprotocol import Context, _transfer, connect, workflow
-from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.address import parse_address
 from osprotocol._postgres.connections.connection import Connection
-from osprotocol._postgres.connections.settings import IDLE_TIMEOUT, REQUIRED
-from osprotocol._postgres.migrations import SCHEMA_VERSION, prepare
+from osprotocol._postgres.connections.settings import IDLE_TIMEOUT, REQUIRED_SETTINGS
+from osprotocol._postgres.migrations import SCHEMA_VERSION, migrate_and_grant
 from osprotocol._postgres.queries import Queries
 from osprotocol._store.transaction import Transaction
 from tests.postgres.harness import new_schema
@@ -62,7 +62,7 @@ class Role:
             self.admin.execute(f"ALTER ROLE {self.name} SET {name} = {value if ',' in value else repr(value)}")
 
     def connection(self) -> contextlib.closing[Connection]:
-        return contextlib.closing(Connection(read_address(self.url), Queries(self.name)))
+        return contextlib.closing(Connection(parse_address(self.url), Queries(self.name)))
 
 
 @pytest.fixture(params=["direct", "pooled"])
@@ -83,13 +83,13 @@ async def inheriting(ctx: Context, text: str) -> str:
 
 
 def test_a_role_that_owns_an_empty_schema_can_use_it(role: Role) -> None:
-    assert prepare(role.url, []) == SCHEMA_VERSION
+    assert migrate_and_grant(role.url, []) == SCHEMA_VERSION
 
 
 @pytest.mark.parametrize("in_transaction", [False, True])
 def test_every_statement_has_the_required_settings(role: Role, in_transaction: bool) -> None:
     role.set(UNUSUAL)
-    wanted = REQUIRED | {"transaction_isolation": "read committed", "transaction_read_only": "off"}
+    wanted = REQUIRED_SETTINGS | {"transaction_isolation": "read committed", "transaction_read_only": "off"}
     with role.connection() as connection:
         if in_transaction:
             connection.begin()
@@ -109,16 +109,16 @@ async def test_runs_are_moved_executed_and_saved_under_unusual_settings(role: Ro
     role.set(UNUSUAL)
     async with connect(tmp_path / "runs.db", worker=False) as client:
         run_id = (await client.start(inheriting, "東京\\")).id
-    _transfer.move(tmp_path / "runs.db", read_address(role.url))
+    _transfer.move(tmp_path / "runs.db", parse_address(role.url))
     async with connect(role.url) as client:
         assert await (await client.get(run_id)).result == "東京\\" * 30_000
-    _transfer.save(read_address(role.url), tmp_path / "copy.db", 0)
+    _transfer.save(parse_address(role.url), tmp_path / "copy.db", 0)
     async with connect(tmp_path / "copy.db", worker=False) as client:
         assert await (await client.get(run_id)).result == "東京\\" * 30_000
 
 
 def test_the_url_cannot_change_the_encoding(server: Server) -> None:
-    address = read_address(f"{server.url}?client_encoding=latin1&options=-c%20client_encoding%3Dlatin1")
+    address = parse_address(f"{server.url}?client_encoding=latin1&options=-c%20client_encoding%3Dlatin1")
     with contextlib.closing(Connection(address, Queries("osp"))) as connection:
         assert connection.rows("SELECT ?::text", ("東京",)) == [("東京",)]
 
@@ -163,7 +163,7 @@ async def test_what_a_timeout_cancels_is_repeated(
 
 
 def test_a_commit_whose_session_a_timeout_ends_is_repeated(role: Role) -> None:
-    prepare(role.url, [])
+    migrate_and_grant(role.url, [])
     tries: list[int] = []
 
     def idling(transaction: Any) -> Any:
@@ -181,7 +181,7 @@ def test_a_commit_whose_session_a_timeout_ends_is_repeated(role: Role) -> None:
 
 
 def test_a_stalled_commit_loses_its_locks_and_is_repeated_with_more_time(role):
-    prepare(role.url, [])
+    migrate_and_grant(role.url, [])
     timeouts_ms = []
 
     def locking(transaction):

@@ -92,7 +92,7 @@ async def test_a_cancelled_read_leaves_the_others(url):
 async def test_only_the_durable_read_waits_for_the_standby(url, monkeypatch):
     async with connect(url, worker=False) as client:
         confirmed = threading.Event()
-        monkeypatch.setattr(Replication, "confirm", lambda self, connection: confirmed.wait())
+        monkeypatch.setattr(Replication, "wait_until_durable", lambda self, connection: confirmed.wait())
         reads = (lambda reader: reader.durable(reader.rows("SELECT 1")), count_up(0, 2))
         durable, other = (asyncio.create_task(client._engine.readers.read(one, ())) for one in reads)
         try:

@@ -21,7 +21,7 @@ import pytest
 from osprotocol import Client, Context, Limit, step, task, workflow
 from osprotocol._postgres.commits.read_cache import ReadCache, only_reads
 from osprotocol._postgres.connections import connection
-from osprotocol._postgres.migrations import prepare
+from osprotocol._postgres.migrations import migrate_and_grant
 from osprotocol._postgres.queries import Queries
 from osprotocol._postgres.reads import batches
 from osprotocol._services.background import SendResult
@@ -194,7 +194,7 @@ def also_read_as_in_a_batch(monkeypatch: pytest.MonkeyPatch) -> None:
 
     def twice(cache, need):
         if only_reads(need[0]) and need[0] not in _WHOLE and need[1] and {*map(type, need[1])} <= {int, str}:
-            cache._connection.rows(*batches._statement([need, need]))
+            cache._connection.rows(*batches._merge_group([need, need]))
         return rows(cache, need)
 
     monkeypatch.setattr(ReadCache, "rows", twice)
@@ -221,7 +221,7 @@ async def test_no_statement_reads_a_burst(
     also_read_as_in_a_batch(monkeypatch)
     schema = new_schema()
     url, queries = f"{server.url}?schema={schema}", Queries(schema)
-    prepare(url, [])
+    migrate_and_grant(url, [])
     owner: Any
     with psycopg.connect(server.url, autocommit=True, options=f"-csearch_path={schema}") as owner:
         tables = [name for (name,) in owner.execute("SELECT tablename FROM pg_tables WHERE schemaname = %s", [schema])]

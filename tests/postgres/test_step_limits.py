@@ -7,7 +7,7 @@ import pytest
 
 from osprotocol import Limit, RetryLater, _transfer, connect, task
 from osprotocol._postgres.connections import failover
-from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.address import parse_address
 from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
 from tests.postgres.step_rows import count, is_empty
@@ -42,7 +42,7 @@ _CARRIER = []
 
 @pytest.fixture
 def carrier(monkeypatch):
-    monkeypatch.setattr(failover, "_BEHIND_S", 0)
+    monkeypatch.setattr(failover, "_REJECT_BEHIND_S", 0)
     _CARRIER[:] = [Carrier()]
     yield _CARRIER[0]
     _CARRIER[0].open()
@@ -167,7 +167,7 @@ async def test_a_restore_holds_the_steps_that_waited(url, carrier, tmp_path):
 async def test_the_slot_of_a_backup_is_free_when_that_has_been_moved(server, url, carrier, tmp_path, monkeypatch):
     runs = await back_up_while_executing(carrier, url, tmp_path / "copy.db")
     moved = f"{server.url}?schema={new_schema()}"
-    _transfer.move(tmp_path / "copy.db", read_address(moved))
+    _transfer.move(tmp_path / "copy.db", parse_address(moved))
     monkeypatch.setattr("osprotocol._postgres.changes.heartbeat.SILENT_S", 1)  # the copy lists its worker as alive
     async with connect(moved) as client:
         await continue_restored(client, runs)
@@ -181,7 +181,7 @@ async def test_a_move_keeps_what_steps_wait_for(server, limited, tmp_path):
         await (await limited.start()).wait()
         await limited.start()
         await until(lambda: count(path, "step_waits") == 1)
-    _transfer.move(path, read_address(moved))
+    _transfer.move(path, parse_address(moved))
     async with connect(moved):
         run = await limited.start()
         await until(lambda: count(moved, "step_waits") == 2 or run.status.is_final)

@@ -13,7 +13,7 @@ import pytest
 from osprotocol import Context, connect, step, workflow
 from osprotocol._lifecycle import commands as c
 from osprotocol._postgres.changes import heartbeat, listener
-from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.address import parse_address
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.connections.pipeline import Pipeline, SqlStatement
 from osprotocol._postgres.notify_payload import NotifyPayload, parse_payloads
@@ -46,7 +46,7 @@ def trips(monkeypatch):
     sent, exchange = defaultdict(list), Pipeline.exchange
 
     def noted(self, statements):
-        name = self._wire.parameter_status(b"application_name").decode()
+        name = self._pgconn.parameter_status(b"application_name").decode()
         sent[name].append([form[0] for form, _, _ in statements])
         return exchange(self, statements)
 
@@ -57,7 +57,11 @@ def trips(monkeypatch):
 @pytest.fixture
 def only_when_told(monkeypatch):
     """Nothing is sent because time passes."""
-    for module, name in ((listener, "BEAT_S"), (listener, "_CHECK_EVERY_S"), (heartbeat, "_LATE_S")):
+    for module, name in (
+        (listener, "HEARTBEAT_INTERVAL_S"),
+        (listener, "_CHECK_EVERY_S"),
+        (heartbeat, "_LATE_AFTER_S"),
+    ):
         monkeypatch.setattr(module, name, 3_600.0)
 
 
@@ -98,15 +102,15 @@ async def test_a_run_takes_a_worker_at_most_six_round_trips(url, trips, workflow
 async def test_an_idle_worker_has_two_connections_and_sends_under_two_statements_a_second(
     url, trips, server, monkeypatch
 ):
-    beat_s, check_s = listener.BEAT_S, listener._CHECK_EVERY_S
-    for name in ("BEAT_S", "_CHECK_EVERY_S"):
+    beat_s, check_s = listener.HEARTBEAT_INTERVAL_S, listener._CHECK_EVERY_S
+    for name in ("HEARTBEAT_INTERVAL_S", "_CHECK_EVERY_S"):
         monkeypatch.setattr(listener, name, 3_600.0)
     async with connect(url), connect(f"{url}&application_name=idle") as client:
         engine = client._engine
         store, membership = engine.store, engine._membership
         await engine.writer.drain()
         membership.stop_checks()
-        store.beat(writer_of(store))
+        store.send_heartbeat(writer_of(store))
         await membership._check_once()
         await until(lambda: engine.writer.is_idle and not engine.worker.tasks.pending and not store.watermark.is_behind)
 
@@ -114,7 +118,7 @@ async def test_an_idle_worker_has_two_connections_and_sends_under_two_statements
             return sum(map(len, trips.pop("idle", [])))
 
         statements()
-        store.beat(writer_of(store))
+        store.send_heartbeat(writer_of(store))
         per_beat = statements()
         store.read_changes(writer_of(store), None)
         await membership._check_once()
@@ -159,10 +163,10 @@ def test_a_claim_reads_as_many_rows_of_a_long_backlog_as_of_a_short_one(url, que
         transaction.connection.begin()
         [(before,)] = transaction.rows(read, table)
         transaction.rows(query, '["a", "b"]', 0, 0, "[]", 4, "[]", "[]", *further)
-        transaction.apply(transaction._locked[0], c.Claim(1))
+        transaction.apply(transaction._locked_ready_keys[0], c.Claim(1))
         transaction.connection.execute(*transaction.last_statement(is_synced=False))
         [(after,)] = transaction.rows(read, table)
-        transaction.drop()
+        transaction.drop_staged()
         transaction.connection.end("ROLLBACK")
         return after - before
 
@@ -193,10 +197,10 @@ async def test_runs_that_were_locked_and_not_claimed_are_announced_again(url):
     with stores(url, 2) as [first, second]:
         await until(lambda: second.counters.external_commits > 0)
         waiting(first, 3)
-        await until(lambda: second.pending_work.ready >= 3)
-        before = second.pending_work.ready
+        await until(lambda: second.work_hints.ready_count >= 3)
+        before = second.work_hints.ready_count
         commit(first, lambda transaction: transaction.rows("ready_runs", '["a", "b"]', 0, 0, "[]", 9, "[]", "[]"))
-        await until(lambda: second.pending_work.ready == before + 2)
+        await until(lambda: second.work_hints.ready_count == before + 2)
 
 
 @pytest.mark.usefixtures("only_when_told")
@@ -271,16 +275,18 @@ def test_a_command_without_effect_undoes_nothing_that_another_process_commits(ur
 
 
 def test_the_notifications_of_62416b8_count_their_runs_as_ready():
-    assert parse_payloads(["[true,null,false,false,[[1,1],[2,1]]]", "[false,null,false,false,[[3,1]]]"]).ready == 2
+    assert (
+        parse_payloads(["[true,null,false,false,[[1,1],[2,1]]]", "[false,null,false,false,[[3,1]]]"]).ready_count == 2
+    )
 
 
 def test_a_long_notification_counts_its_ready_runs_once():
-    assert parse_payloads(NotifyPayload(dict.fromkeys(range(600), 1), ready=600).texts()).ready == 600
+    assert parse_payloads(NotifyPayload(dict.fromkeys(range(600), 1), ready_count=600).texts()).ready_count == 600
 
 
 @pytest.fixture
 def connection(server):
-    with contextlib.closing(Connection(read_address(server.url), Queries("pg_temp"))) as opened:
+    with contextlib.closing(Connection(parse_address(server.url), Queries("pg_temp"))) as opened:
         opened.execute("CREATE TEMP TABLE notes (note text)")
         yield opened
 
@@ -297,7 +303,7 @@ def test_a_statement_that_was_skipped_after_an_error_can_be_sent_again(connectio
     connection.execute(*ADD)
     with pytest.raises(psycopg.errors.DivisionByZero):
         connection.execute_all(FAIL, ADD)  # it would have been prepared now
-    assert [connection.execute(*ADD).changed for _ in range(2)] == [1, 1]
+    assert [connection.execute(*ADD).rowcount for _ in range(2)] == [1, 1]
 
 
 def test_a_statement_is_prepared_once_however_often_a_round_trip_has_it(connection):
@@ -338,7 +344,7 @@ async def test_scans_that_overlap_give_no_worker_a_second_share(url, monkeypatch
     monkeypatch.setattr(Horizon, "unchanged_until", lambda *_: 0)
     async with connect(f"{url}&listen=off") as client, connect(url, worker=False) as other:
         store, granted = client._engine.store, []
-        client._engine.worker.accepts = False
+        client._engine.worker.accepts_runs = False
         client._engine.worker.claimer.on_ready = lambda runs=1: granted.append(runs)
         await other.start_many(page, range(200))
         scans = store.counters.external_commits

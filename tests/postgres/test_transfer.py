@@ -10,7 +10,7 @@ import pytest
 
 from osprotocol import Context, Limit, _transfer, connect, step, workflow
 from osprotocol._engine.views.worker_details import read_worker_details
-from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.address import parse_address
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import EngineError, StoreError
 from tests.conformance.scenarios.stream import read
@@ -60,7 +60,7 @@ async def fill(path: Path) -> list[str]:
 async def test_waiting_runs_are_answered_in_the_other_database(tmp_path: Path, url: str) -> None:
     """Steps are not done again, people and the audit log are there, and new runs come behind the old ones."""
     waiting = await fill(tmp_path / "runs.db")
-    assert _transfer.move(tmp_path / "runs.db", read_address(url)) == 6
+    assert _transfer.move(tmp_path / "runs.db", parse_address(url)) == 6
     async with connect(url) as client:
         for run_id in waiting:
             run = await client.get(run_id)
@@ -82,8 +82,8 @@ async def test_waiting_runs_are_answered_in_the_other_database(tmp_path: Path, u
 async def test_the_capacity_of_a_worker_is_moved_and_backed_up(tmp_path: Path, url: str) -> None:
     async with connect(tmp_path / "runs.db", concurrency=7) as client:
         (worker,) = await client.workers()
-    _transfer.move(tmp_path / "runs.db", read_address(url))
-    _transfer.save(read_address(url), tmp_path / "backup.db", 0)
+    _transfer.move(tmp_path / "runs.db", parse_address(url))
+    _transfer.save(parse_address(url), tmp_path / "backup.db", 0)
     async with connect(tmp_path / "backup.db", worker=False) as client:
         assert (await client._engine.readers.read(read_worker_details))[worker.id].capacity.slots.size == 7
 
@@ -102,8 +102,8 @@ async def test_the_key_of_a_start_that_joined_is_moved_and_backed_up(tmp_path: P
         await client.start(keyed)
         await run.send("go")
         await run.result
-    _transfer.move(tmp_path / "runs.db", read_address(url))
-    _transfer.save(read_address(url), tmp_path / "backup.db", 0)
+    _transfer.move(tmp_path / "runs.db", parse_address(url))
+    _transfer.save(parse_address(url), tmp_path / "backup.db", 0)
     for place in (url, tmp_path / "backup.db"):
         async with connect(place, worker=False) as client:
             assert (await client.start(keyed)).id == run.id
@@ -116,10 +116,10 @@ async def test_an_interrupted_move_is_done_again(tmp_path: Path, url: str, monke
         with monkeypatch.context() as patched:
             patched.setattr(_transfer, place, {})
             with pytest.raises((TypeError, KeyError)):
-                _transfer.move(tmp_path / "runs.db", read_address(url))
+                _transfer.move(tmp_path / "runs.db", parse_address(url))
         async with connect(tmp_path / "runs.db", worker=False) as client:
             assert len((await client.runs()).items) == 6
-    assert _transfer.move(tmp_path / "runs.db", read_address(url)) == 6
+    assert _transfer.move(tmp_path / "runs.db", parse_address(url)) == 6
     async with connect(url, worker=False) as client:
         assert {request.run_id for request in (await client.requests()).items} == set(waiting)
 
@@ -129,7 +129,7 @@ async def test_a_file_in_use_stays_where_it_is(tmp_path: Path, url: str) -> None
     await fill(tmp_path / "runs.db")
     async with connect(tmp_path / "runs.db", worker=False):
         with pytest.raises(StoreError, match="another process has it open"):
-            _transfer.move(tmp_path / "runs.db", read_address(url))
+            _transfer.move(tmp_path / "runs.db", parse_address(url))
 
 
 async def test_nothing_is_mixed_with_what_is_there(tmp_path: Path, url: str) -> None:
@@ -138,7 +138,7 @@ async def test_nothing_is_mixed_with_what_is_there(tmp_path: Path, url: str) -> 
     async with connect(url) as client:
         await client.create_run(moving, 1).start()
     with pytest.raises(EngineError, match="already has 1 runs"):
-        _transfer.move(tmp_path / "runs.db", read_address(url))
+        _transfer.move(tmp_path / "runs.db", parse_address(url))
 
 
 async def test_a_backup_is_a_file_that_can_be_opened(tmp_path: Path, url: str) -> None:
@@ -169,7 +169,7 @@ async def test_state_and_replies_move_along(tmp_path: Path, url: str) -> None:
     async with connect(tmp_path / "runs.db") as client:
         run = await client.start(total)
         await run.call("add", 2, id="a")
-    _transfer.move(tmp_path / "runs.db", read_address(url))
+    _transfer.move(tmp_path / "runs.db", parse_address(url))
     async with connect(url) as client:
         run = await client.get(run.id)
         assert (await run.state(), await run.call("add", 2, id="a"), await run.call("add", 3)) == ({"total": 2}, 2, 5)
@@ -179,8 +179,8 @@ async def test_a_kept_stream_and_its_cursors_survive_a_move_and_a_backup(tmp_pat
     async with connect(tmp_path / "runs.db"):
         run = await saying.start([["a", "\0"], ["b"]])
         items = await read(run)
-    _transfer.move(tmp_path / "runs.db", read_address(url))
-    _transfer.save(read_address(url), tmp_path / "copy.db", 0)
+    _transfer.move(tmp_path / "runs.db", parse_address(url))
+    _transfer.save(parse_address(url), tmp_path / "copy.db", 0)
     for place in (url, tmp_path / "copy.db"):
         async with connect(place, worker=False) as client:
             assert await read(await client.get(run.id), items[0].cursor) == items[1:]
@@ -188,6 +188,6 @@ async def test_a_kept_stream_and_its_cursors_survive_a_move_and_a_backup(tmp_pat
 
 async def test_a_large_record_of_a_tool_call_moves(tmp_path: Path, url: str) -> None:
     run = await back_up_a_retry(tmp_path)
-    _transfer.move(tmp_path / "runs.db", read_address(url))
+    _transfer.move(tmp_path / "runs.db", parse_address(url))
     async with connect(url) as client:
         assert await (await client.get(run)).result == SIZES[-1]

@@ -93,7 +93,7 @@ async def test_an_upgrade_keeps_grants_and_dependent_views(server: Server, monke
     url = f"{server.url}?schema={schema}"
     with monkeypatch.context() as older:
         older.setattr(migrations, "SCHEMA_VERSION", 14)
-        migrations.prepare(url, [])
+        migrations.migrate_and_grant(url, [])
     with psycopg.connect(server.url, options=f"-csearch_path={schema}", autocommit=True) as reader:
         reader.execute("CREATE VIEW report AS SELECT labels FROM runs_view; GRANT SELECT ON runs_view TO PUBLIC")
         async with connect_hooked(url, worker=False):

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from osprotocol import Context, Retry, connect, current_step, step, workflow
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import Operation
 from osprotocol._values.json import decode
@@ -252,7 +252,7 @@ def _note_commits(kind: Any, ledger: str) -> None:
 
 def witnessed_work(path: str, ledger: str) -> None:
     """A worker that tells when it is open, and what it has committed."""
-    _note_commits(Store, ledger)
+    _note_commits(SqliteStore, ledger)
 
     async def main() -> None:
         async with connect(path, durability="off"):
@@ -266,7 +266,7 @@ def witnessed_work(path: str, ledger: str) -> None:
 
 def witnessed_command(url: str, ledger: str, *words: str) -> None:
     """``osp worker`` or ``osp serve`` on PostgreSQL, which tells what it has committed; its words go beside that."""
-    from osprotocol._postgres.store import Store as SharedStore
+    from osprotocol._postgres.store import PostgresStore as SharedStore
     from osprotocol.cli import main
 
     _note_commits(SharedStore, ledger)

@@ -47,7 +47,7 @@ class Shop:
 
     async def stop(self):
         closing = asyncio.create_task(self.client.close())
-        await until(lambda: not self.worker.accepts)
+        await until(lambda: not self.worker.accepts_runs)
         await self.finish_step()
         await closing
 
@@ -160,7 +160,7 @@ def folder(tmp_path, monkeypatch):
     database = create_engine(f"sqlite:///{tmp_path}/shop.db")
     monkeypatch.setattr(flows, "SESSIONS", [sessionmaker(database)])
     monkeypatch.setattr(flows, "GREETING", list(flows.GREETING))
-    monkeypatch.setattr(threads, "step_threads", lambda concurrency: 1)
+    monkeypatch.setattr(threads, "max_step_threads", lambda concurrency: 1)
     monkeypatch.setenv("PYTHON_CPU_COUNT", "1")
     (tmp_path / "effects").touch()
     yield tmp_path

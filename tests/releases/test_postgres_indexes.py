@@ -11,7 +11,7 @@ import pytest
 
 from osprotocol import connect, task
 from osprotocol._postgres import doctor, indexes, migrations
-from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.address import parse_address
 from osprotocol.cli import main
 from osprotocol.errors import StoreError
 from tests.patience import PATIENCE_S
@@ -70,8 +70,8 @@ async def eventually(condition):
 
 
 def finish(url):
-    migrations.prepare(url, [])
-    indexes.IndexBuilder(read_address(url)).finish(lambda text: None)
+    migrations.migrate_and_grant(url, [])
+    indexes.IndexBuilder(parse_address(url)).finish(lambda text: None)
 
 
 def reported(url):
@@ -89,7 +89,7 @@ def definition_of(url):
 def test_osp_migrate_leaves_the_same_schema_as_a_fresh_one(url, server):
     with pytest.raises(SystemExit):
         main(["migrate", "--db", url])
-    migrations.prepare(fresh := f"{server.url}?schema={new_schema()}", [])
+    migrations.migrate_and_grant(fresh := f"{server.url}?schema={new_schema()}", [])
     assert definition_of(url) == definition_of(fresh)
 
 
@@ -101,7 +101,7 @@ def test_the_doctor_names_a_missing_index(url, session):
 
 
 def test_the_indexes_of_a_newer_schema_are_left_alone(url, session):
-    migrations.prepare(url, [])
+    migrations.migrate_and_grant(url, [])
     session.execute("INSERT INTO migrations (version, oldest) VALUES (99, 2)")
     finish(url)
     assert session.execute("SELECT to_regclass('runs_lane')").fetchone() == (None,)
@@ -168,6 +168,6 @@ async def test_a_build_outlasts_the_timeouts_of_its_role(url, session, snapshot)
 
 def test_a_role_that_does_not_own_the_tables_is_told_who_can_build(url, session):
     session.execute(f"CREATE ROLE {(role := new_schema())} LOGIN")
-    migrations.prepare(url, [role])
+    migrations.migrate_and_grant(url, [role])
     with pytest.raises(StoreError, match=r"must be owner.*'osp migrate' as the owner"):
         finish(url.replace("osp@", f"{role}@"))

@@ -8,7 +8,7 @@ import pytest
 
 from osprotocol import __version__, connect
 from osprotocol._postgres import migrations
-from osprotocol._postgres.connections.address import read_address
+from osprotocol._postgres.connections.address import parse_address
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.indexes import IndexBuilder
 from osprotocol.errors import StoreError
@@ -53,7 +53,7 @@ def between_tries(monkeypatch):
 
 def test_the_upgrade_is_retried_once_the_reader_is_done(url, reader, between_tries):
     between_tries(reader.commit)
-    assert migrations.prepare(url, []) == migrations.SCHEMA_VERSION
+    assert migrations.migrate_and_grant(url, []) == migrations.SCHEMA_VERSION
 
 
 def test_others_can_write_while_the_upgrade_waits(url, reader, between_tries):
@@ -65,14 +65,14 @@ def test_others_can_write_while_the_upgrade_waits(url, reader, between_tries):
         reader.commit()
 
     between_tries(write)
-    migrations.prepare(url, [])
+    migrations.migrate_and_grant(url, [])
     assert written == [reader.execute("SELECT count(*) FROM runs").fetchone()[0]]
 
 
 def test_a_reader_that_then_writes_causes_no_deadlock(url, reader):
     waiting = "SELECT count(*) FROM pg_locks WHERE relation = 'runs'::regclass AND NOT granted"
     with ThreadPoolExecutor(1) as pool:
-        upgrade = pool.submit(migrations.prepare, url, [])
+        upgrade = pool.submit(migrations.migrate_and_grant, url, [])
         while reader.execute(waiting).fetchone() == (0,) and not upgrade.done():
             pass
         reader.execute("UPDATE runs SET labels = labels")
@@ -83,7 +83,7 @@ def test_a_reader_that_then_writes_causes_no_deadlock(url, reader):
 def test_a_reader_that_stays_is_named_and_nothing_changes(url, reader, monkeypatch):
     monkeypatch.setattr(migrations, "_RETRY_WINDOW_S", 0)
     with pytest.raises(StoreError, match=rf"not upgraded.*backend pid .*{reader.info.backend_pid}.*try again"):
-        migrations.prepare(url, [])
+        migrations.migrate_and_grant(url, [])
     assert reader.execute("SELECT max(version) FROM migrations").fetchone() == (3,)
 
 
@@ -92,14 +92,14 @@ def test_a_transaction_that_is_not_in_the_way_is_not_named(url, reader, monkeypa
     with session_on(url) as bystander:
         bystander.execute("SELECT count(*) FROM journal")
         with pytest.raises(StoreError, match=rf"on runs \(backend pid {reader.info.backend_pid}\)"):
-            migrations.prepare(url, [])
+            migrations.migrate_and_grant(url, [])
 
 
 def test_a_session_whose_transactions_end_is_not_named(url, reader, monkeypatch):
     monkeypatch.setattr(migrations, "_RETRY_WINDOW_S", 0)
     monkeypatch.setattr(migrations, "stand_still", lambda _: (reader.commit(), reader.execute("TABLE runs")))
     with pytest.raises(StoreError, match="constant traffic on runs"):
-        migrations.prepare(url, [])
+        migrations.migrate_and_grant(url, [])
 
 
 def around_the_work(url, monkeypatch, query):
@@ -113,7 +113,7 @@ def around_the_work(url, monkeypatch, query):
             seen.extend([before, connection.execute(query, (url.rpartition("=")[2],)).rows])
 
     monkeypatch.setattr(Connection, "run_script", observed)
-    migrations.prepare(url, [])
+    migrations.migrate_and_grant(url, [])
     return seen
 
 
@@ -143,7 +143,7 @@ async def test_busy_workers_of_a_release_continue_through_the_upgrade(release, s
         add_history(url, 2_000)
         async with connect(url):
             assert await (await flows.plain.start(False)).result == __version__
-        IndexBuilder(read_address(url)).finish(lambda text: None)
+        IndexBuilder(parse_address(url)).finish(lambda text: None)
         wait_for_progress()
 
 
@@ -152,7 +152,7 @@ def test_processes_that_waited_see_the_schema_that_another_has_created(server):
     waiting = "SELECT FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
     with ThreadPoolExecutor(2) as pool, session_on(url) as gate:
         gate.execute("SELECT pg_advisory_xact_lock(hashtext(%s))", [f"osprotocol {schema}"])
-        starts = [pool.submit(migrations.prepare, url, []) for _ in range(2)]
+        starts = [pool.submit(migrations.migrate_and_grant, url, []) for _ in range(2)]
         while gate.execute(waiting).rowcount < 2 and not any(one.done() for one in starts):
             pass
     assert [one.result() for one in starts] == [migrations.SCHEMA_VERSION] * 2
@@ -162,7 +162,7 @@ def test_runs_are_not_locked_while_the_upgrade_waits_for_messages(url):
     locks = "SELECT FROM pg_locks WHERE relation = %s::regclass AND mode = 'AccessExclusiveLock'"
     with ThreadPoolExecutor(1) as pool, session_on(url) as commit:
         commit.execute("TABLE messages")
-        upgrade = pool.submit(migrations.prepare, url, [])
+        upgrade = pool.submit(migrations.migrate_and_grant, url, [])
         while not commit.execute(locks, ["messages"]).rowcount and not upgrade.done():
             pass
         commit.execute("LOCK runs IN ROW EXCLUSIVE MODE NOWAIT")
@@ -174,5 +174,5 @@ def test_an_upgrade_that_stopped_halfway_is_completed(url, monkeypatch):
         impatient.setattr(migrations, "_RETRY_WINDOW_S", 0)
         blocker.execute("TABLE parts")
         with pytest.raises(StoreError, match="on parts"):
-            migrations.prepare(url, [])
-    assert migrations.prepare(url, []) == migrations.SCHEMA_VERSION
+            migrations.migrate_and_grant(url, [])
+    assert migrations.migrate_and_grant(url, []) == migrations.SCHEMA_VERSION

@@ -9,7 +9,7 @@ from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.cancellation import Cancellation
 from osprotocol._runtime.core.claim import Claim, Owner
 from osprotocol._runtime.core.diagnostics import Diagnostics
-from osprotocol._runtime.core.driver import Stall, drive
+from osprotocol._runtime.core.driver import LoopUsage, drive
 from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.pending_work import PendingWork
@@ -74,7 +74,7 @@ class Rig:
             begun.set()
             coroutine = code(branch) if code else self.scheduler.wait_on(branch, Wait())
             try:
-                return await drive(coroutine, branch, Stall(), self.eviction, self.cancellation, self.diagnostics)
+                return await drive(coroutine, branch, LoopUsage(), self.eviction, self.cancellation, self.diagnostics)
             except BaseException as error:  # noqa: BLE001 - signals are results here
                 return error
 

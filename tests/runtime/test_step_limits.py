@@ -253,8 +253,10 @@ async def test_a_slot_is_freed_although_the_first_commit_of_that_fails(monkeypat
 
 async def test_a_repeated_commit_gives_a_try_its_slot_only_once(monkeypatch):
     """PostgreSQL repeats a commit whose acknowledgement is lost, unless it has an event by which to recognize it."""
-    ask = step_queues.ask
-    monkeypatch.setattr(step_queues, "ask", lambda transaction, slot: ask(transaction, slot) and ask(transaction, slot))
+    ask = step_queues.try_acquire
+    monkeypatch.setattr(
+        step_queues, "try_acquire", lambda transaction, slot: ask(transaction, slot) and ask(transaction, slot)
+    )
     async with EmbeddedHarness() as h:
         run = await h.start(caller_of(h, step(limit=Limit(1, starts=1, per=60))(h.note)), "a")
         assert await h.status(run) == "completed"

@@ -50,10 +50,10 @@ async def order(ctx: Context) -> None:
 
 
 INTERRUPTIONS = {
-    "pause": lambda attempt: attempt.worker.writer.put_quietly(
+    "pause": lambda attempt: attempt.worker.writer.execute_nowait(
         lambda one: one.apply(attempt.claim.key, c.Pause("ann"))
     ),
-    "cancel": lambda attempt: attempt.worker.writer.put_quietly(
+    "cancel": lambda attempt: attempt.worker.writer.execute_nowait(
         lambda one: one.apply(attempt.claim.key, c.Cancel("ann"))
     ),
     "stop": lambda attempt: attempt.worker.loop.call_soon(attempt.worker.park_runs),

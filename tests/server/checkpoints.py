@@ -136,7 +136,7 @@ async def change_checkpoint(made: World, run_id: str, old_value: str, **changes:
     key = (await engine.find(run_id)).key
     rows = await engine.readers.read(lambda reader: checkpoints_of_run(reader, key))
     [row] = [row._replace(**changes) for row in rows if row.value == f'"{old_value}"']
-    await engine.writer.execute(lambda transaction: transaction.change_many("put_checkpoint", [row]))
+    await engine.writer.execute(lambda transaction: transaction.execute_many("put_checkpoint", [row]))
 
 
 @fact
@@ -262,8 +262,8 @@ async def a_damaged_checkpoint_hides_nothing_else(made: World) -> None:
 
 @fact
 async def a_list_has_a_bounded_number_of_checkpoints(made: World) -> None:
-    run = await made.client.get(await start(made, imports, ["fail"] * (view.MOST_CHECKPOINTS + 1)))
-    assert sum(record.checkpoint is not None for record in await run.steps()) == view.MOST_CHECKPOINTS
+    run = await made.client.get(await start(made, imports, ["fail"] * (view.MAX_CHECKPOINTS + 1)))
+    assert sum(record.checkpoint is not None for record in await run.steps()) == view.MAX_CHECKPOINTS
 
 
 @fact

@@ -15,7 +15,7 @@ from pydantic import BaseModel
 import osprotocol
 from osprotocol import Context, File, Retry, TerminalError, current_step, task, workflow
 from osprotocol._services.webhooks.receivers import Receiver
-from osprotocol._store.callback_urls import ADDRESS, SECRET
+from osprotocol._store.callback_urls import ADDRESS_SETTING, SECRET_SETTING
 from osprotocol.server.agents.tools import RUN_TOOLS
 from osprotocol.workflow import known_workflows
 from tests.server.agents import calls
@@ -280,8 +280,8 @@ class Meter:
 async def measure(meter, scope, with_a_run):
     async with world(queues=["default", "big"]) as made:
         await asyncio.gather(*(other.start(Invoice()) for other in with_a_run))
-        await made.services.settings.set(ADDRESS, BASE)
-        await made.services.settings.set(SECRET, "secret")
+        await made.services.settings.set(ADDRESS_SETTING, BASE)
+        await made.services.settings.set(SECRET_SETTING, "secret")
         roles = ["admin", "operator", "approver"] if scope is None else ["operator", "approver"]
         await made.services.users.add("ann", roles, workflows=scope, by="setup")
         await made.add_token("ann", "ann", *roles)

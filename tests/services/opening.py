@@ -58,7 +58,7 @@ def verify_audit(path: Path, head: tuple[int, str] | None = None) -> int | None:
         with reading.snapshot():
             return first_altered_record(reading, head)
     finally:
-        reading.reader.close()
+        reading.connection.close()
 
 
 @asynccontextmanager
@@ -103,7 +103,7 @@ def signed_in(person: str = "ann", via: str = "session", key: str | None = None)
 
 def refuse_next_commit(engine: EmbeddedEngine) -> None:
     """SQLite rolls the next commit back and reports an error, once."""
-    connection = sqlite_of(engine)._connected()
+    connection = sqlite_of(engine)._checked_connection()
 
     def refuse() -> bool:
         connection.set_commit_hook(None)
@@ -114,7 +114,7 @@ def refuse_next_commit(engine: EmbeddedEngine) -> None:
 
 def hide_next_commit(engine: EmbeddedEngine) -> None:
     """The next commit happens, and SQLite reports an error all the same."""
-    connection = sqlite_of(engine)._connected()
+    connection = sqlite_of(engine)._checked_connection()
 
     def deny(_connection: apsw.Connection, _name: str, _pages: int) -> int:
         connection.set_wal_hook(None)

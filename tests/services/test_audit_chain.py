@@ -11,8 +11,8 @@ import apsw
 import pytest
 
 from osprotocol._sqlite.queries import QUERIES
-from osprotocol._sqlite.store import Store
-from osprotocol._store.audit import AuditRecord, chained
+from osprotocol._sqlite.store import SqliteStore
+from osprotocol._store.audit import AuditRecord, chain_hash
 from osprotocol.engine import Acting
 from tests.services.opening import opened, tampering, verify_audit
 from tests.store.stores import commit, open_store, sqlite_of, starting
@@ -85,7 +85,7 @@ async def test_an_inserted_record_is_found(tmp_path: Path) -> None:
         connection.execute("UPDATE audit SET id = -id WHERE id < 0")
         record = AuditRecord(0, "mallory", "session", "sign-in")
         before = str(connection.execute(QUERIES["audit_hash"], (2,)).get)
-        connection.execute(QUERIES["add_audit"], (3, *record, chained(before, 3, record)))
+        connection.execute(QUERIES["add_audit"], (3, *record, chain_hash(before, 3, record)))
     assert verify_audit(path) == 4
 
 
@@ -108,7 +108,7 @@ async def test_a_log_that_was_made_anew_is_found_by_a_head_noted_elsewhere(tmp_p
         before = ""
         for number, (_, *columns, _) in enumerate(rows, 1):
             record = AuditRecord._make(columns)._replace(by="mallory")
-            before = chained(before, number, record)
+            before = chain_hash(before, number, record)
             connection.execute(QUERIES["add_audit"], (number, *record, before))
     assert verify_audit(path) is None
     assert verify_audit(path, head) == RECORDS
@@ -172,7 +172,7 @@ def test_several_records_of_one_commit_are_chained_in_their_order(tmp_path: Path
 
 def _write_many(path: Path, person: str, failed: list[BaseException]) -> None:
     try:
-        store: Store = open_store(path)
+        store: SqliteStore = open_store(path)
         for _ in range(40):
             group = commit(store, noting(person), noting(person))
             failed.extend(operation.error for operation in group.operations if operation.error is not None)

@@ -113,10 +113,10 @@ def test_a_folder_that_cannot_be_written_is_refused(shared_folder: Path) -> None
 @pytest.mark.parametrize("durability", ["", "FULL", "sometimes"])
 def test_an_unknown_durability_is_refused(tmp_path: Path, durability: str) -> None:
     """The error names those that exist."""
-    from osprotocol._sqlite.store import Store
+    from osprotocol._sqlite.store import SqliteStore
 
     with pytest.raises(EngineError, match="full, normal"):
-        Store(tmp_path / "runs.db", SystemClock(), durability)
+        SqliteStore(tmp_path / "runs.db", SystemClock(), durability)
 
 
 # ------------------------------------------------------------------------------------------- file systems
@@ -232,7 +232,7 @@ def test_a_missing_record_is_damage(tmp_path: Path) -> None:
 def test_a_commit_that_happened_is_not_done_again_because_it_told_of_damage(tmp_path: Path) -> None:
     """Only a group that is not in the database is committed in parts."""
     store = open_store(tmp_path / "runs.db")
-    store._connected().set_wal_hook(lambda *_: apsw.SQLITE_CORRUPT)
+    store._checked_connection().set_wal_hook(lambda *_: apsw.SQLITE_CORRUPT)
     group = commit(store, starting("run1"), starting("run2"))
     assert [operation.error for operation in group.operations] == [None, None]
     assert [row[0] for row in store.loop_reader.rows("SELECT id FROM runs ORDER BY key")] == ["run1", "run2"]
@@ -280,7 +280,7 @@ async def test_a_run_goes_on_after_the_disk_was_full(tmp_path: Path) -> None:
             filled.append(1)
             if len(filled) == 1:
                 # The connection that meets the limit is given up; the next one has none.
-                client._engine.store._writer.execute("PRAGMA max_page_count = 60")  # type: ignore[attr-defined]
+                client._engine.store._write_connection.execute("PRAGMA max_page_count = 60")  # type: ignore[attr-defined]
             return "x" * 500_000
 
         @workflow(name="store-trouble-full")
@@ -322,7 +322,7 @@ def test_a_database_that_is_locked_for_long_is_a_store_error(tmp_path: Path) -> 
     store = open_store(path)
     other = apsw.Connection(str(path))
     other.execute("BEGIN IMMEDIATE")
-    store._connected().set_busy_timeout(1)
+    store._checked_connection().set_busy_timeout(1)
     error = commit(store, starting("run1")).operations[0].error
     assert isinstance(error, StoreError)
     assert error.retryable

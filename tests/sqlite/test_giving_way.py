@@ -6,7 +6,7 @@ import pytest
 
 from osprotocol import connect, task
 from osprotocol._sqlite.locks import PosixLocks
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.writer import Writer
 from tests.processes.waiting import until
 from tests.store.stores import open_store
@@ -30,9 +30,9 @@ def test_a_lock_is_contended_only_while_another_process_writes(tmp_path):
     ids=["a stream", "no contention", "a single run", "a backlog"],
 )
 async def test_when_a_worker_gives_way(tmp_path, monkeypatch, is_contended, runs, concurrency, pauses):
-    calls, give_way = [], Writer.give_way
-    monkeypatch.setattr(Store, "is_contended", is_contended)
-    monkeypatch.setattr(Writer, "give_way", lambda writer: calls.append(give_way(writer)))
+    calls, give_way = [], Writer.back_off
+    monkeypatch.setattr(SqliteStore, "is_contended", is_contended)
+    monkeypatch.setattr(Writer, "back_off", lambda writer: calls.append(give_way(writer)))
     async with connect(tmp_path / "runs.db", worker=False) as web:
         run_ids = await web.start_many(echo, range(runs))
         async with connect(tmp_path / "runs.db", concurrency=concurrency):
@@ -44,10 +44,10 @@ async def test_only_a_start_or_a_decision_is_committed_meanwhile(tmp_path):
     async with connect(tmp_path / "runs.db", worker=False) as client:
         writer, committed = client._engine.writer, []
         await writer.drain()
-        writer.is_giving_way = True
-        writer.put_quietly(committed.append)
-        await until(lambda: not writer._scheduled)
+        writer.is_backing_off = True
+        writer.execute_nowait(committed.append)
+        await until(lambda: not writer._is_flush_scheduled)
         before_start = len(committed)
         await client.start(echo, 1)
-        writer._stop_giving_way()
+        writer._end_backoff()
     assert (before_start, len(committed)) == (0, 1)

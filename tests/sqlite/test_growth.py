@@ -35,7 +35,7 @@ async def instructions(path: Path, fill: Fill, rows: int, read: Callable[[Embedd
         await fill(client, rows)
         read(engine)
         counted: list[None] = []
-        sqlite_of(engine).loop_reader.reader.set_progress_handler(lambda: bool(counted.append(None)), 1)
+        sqlite_of(engine).loop_reader.connection.set_progress_handler(lambda: bool(counted.append(None)), 1)
         read(engine)
         return len(counted)
 
@@ -81,7 +81,7 @@ async def test_a_closed_request_leaves_the_inboxes(tmp_path: Path) -> None:
         run = await client.get(run_id)
         await run.delegate("bob", by="ann")
         await run.approve(by="bob")
-        assert sqlite_of(engine).loop_reader.reader.execute("SELECT count(*) FROM inboxes").get == 0
+        assert sqlite_of(engine).loop_reader.connection.execute("SELECT count(*) FROM inboxes").get == 0
 
 
 async def test_the_next_schedule_is_found_without_reading_the_others(tmp_path: Path) -> None:
@@ -113,7 +113,7 @@ async def test_the_next_in_line_is_found_without_reading_runs_for_later(tmp_path
 
 
 async def test_a_position_in_line_is_counted_up_to_a_bound(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(snapshots, "_COUNTED_AHEAD", 10)
+    monkeypatch.setattr(snapshots, "_MAX_COUNTED_AHEAD", 10)
 
     def read(engine: EmbeddedEngine) -> None:
         reading = engine.store.loop_reader
@@ -125,7 +125,7 @@ async def test_a_position_in_line_is_counted_up_to_a_bound(tmp_path: Path, monke
 
 
 async def test_a_rate_holds_across_blocks_of_starts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(admission, "_BLOCK", 4)
+    monkeypatch.setattr(admission, "_STARTS_PER_BLOCK", 4)
     rated = growing.with_options(limit=Limit(starts=21, per_ms=3_600_000))
     async with opened(tmp_path / "runs.db") as (client, engine):
         for _ in range(5):
@@ -150,12 +150,12 @@ async def end_large_runs(client: Client, count: int) -> None:
 
 @pytest.mark.parametrize("is_old", [False, True], ids=["new file", "file of a release"])
 async def test_prune_gives_space_back(tmp_path: Path, is_old: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(space, "_PAGES_AT_ONCE", 100)
+    monkeypatch.setattr(space, "_PAGES_PER_COMMIT", 100)
     path = tmp_path / "runs.db"
     if is_old:
         as_of_a_release(path)
     async with opened(path) as (client, engine), opened(path) as (other, _):
-        assert sqlite_of(engine).loop_reader.reader.pragma("auto_vacuum") == (0 if is_old else 2)
+        assert sqlite_of(engine).loop_reader.connection.pragma("auto_vacuum") == (0 if is_old else 2)
         await end_large_runs(client, 60)
         [waiting] = await ask(other, [["ann"]])
         before = size_of(path)
@@ -167,7 +167,7 @@ async def test_prune_gives_space_back(tmp_path: Path, is_old: bool, monkeypatch:
 async def test_a_large_file_of_a_release_is_not_rewritten_beside_a_worker(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(space, "_REWRITTEN_BESIDE_WORKERS_BYTES", 0)
+    monkeypatch.setattr(space, "_MAX_ONLINE_REWRITE_BYTES", 0)
     path = tmp_path / "runs.db"
     as_of_a_release(path)
     async with opened(path) as (client, _):

@@ -16,7 +16,7 @@ import pytest
 from osprotocol._sqlite import locks
 from osprotocol._sqlite.locks import PosixLocks
 from osprotocol._sqlite.sqlite3_guard import install_sqlite3_guard
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol.errors import EngineError, SecondLibraryError, StoreError
 from tests.patience import PATIENCE_S
 from tests.store.stores import commit, open_store, starting
@@ -27,7 +27,7 @@ _ROWS = 2_000
 
 
 @pytest.fixture
-def store(tmp_path: Path) -> Iterator[Store]:
+def store(tmp_path: Path) -> Iterator[SqliteStore]:
     """An open database."""
     store = open_store(tmp_path / "runs.db")
     yield store
@@ -35,20 +35,20 @@ def store(tmp_path: Path) -> Iterator[Store]:
 
 
 @pytest.fixture
-def other(store: Store) -> Iterator[PosixLocks]:
+def other(store: SqliteStore) -> Iterator[PosixLocks]:
     """Another process that has it open as well."""
     locks = PosixLocks(str(store.path))
     yield locks
     locks.close()
 
 
-def read_files(store: Store) -> None:
+def read_files(store: SqliteStore) -> None:
     """What `grep -r` does from inside of this process: SQLite's own locks here are gone."""
     for suffix in ("", "-wal", "-shm"):
         Path(f"{store.path}{suffix}").read_bytes()
 
 
-def elsewhere(store: Store, *statements: str) -> str:
+def elsewhere(store: SqliteStore, *statements: str) -> str:
     """What another process has to say, with whatever SQLite Python came with: older ones are less careful."""
     code = (
         "import sqlite3, sys\nconnection = sqlite3.connect(sys.argv[1], isolation_level=None)\n"
@@ -62,7 +62,7 @@ def elsewhere(store: Store, *statements: str) -> str:
 # ------------------------------------------------------------------------------------------ reading the files
 
 
-def test_the_log_stays_when_another_process_ends_after_the_files_were_read_here(store: Store) -> None:
+def test_the_log_stays_when_another_process_ends_after_the_files_were_read_here(store: SqliteStore) -> None:
     """The last one to close a database removes its log; others must not believe to be the last."""
     commit(store, starting("a"))
     read_files(store)
@@ -71,7 +71,7 @@ def test_the_log_stays_when_another_process_ends_after_the_files_were_read_here(
     assert elsewhere(store, "SELECT id FROM runs ORDER BY id") == "('a',) ('b',)\n"
 
 
-def test_the_shared_memory_is_not_begun_anew_after_the_files_were_read_here(store: Store) -> None:
+def test_the_shared_memory_is_not_begun_anew_after_the_files_were_read_here(store: SqliteStore) -> None:
     """Whoever opens it first empties it, which would end a process that reads it at that moment."""
     read_files(store)
     first = "import fcntl, sys; fcntl.lockf(open(sys.argv[1], 'r+b'), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 128)"
@@ -79,7 +79,7 @@ def test_the_shared_memory_is_not_begun_anew_after_the_files_were_read_here(stor
     assert b"BlockingIOError" in asked.stderr
 
 
-def test_a_question_is_answered_as_of_its_beginning_though_the_files_are_read_meanwhile(store: Store) -> None:
+def test_a_question_is_answered_as_of_its_beginning_though_the_files_are_read_meanwhile(store: SqliteStore) -> None:
     """Another process fills the database anew, and its log as well, while the answer is only half read."""
     elsewhere(
         store,
@@ -137,7 +137,7 @@ def test_a_connection_of_the_programs_own_keeps_its_locks_when_the_store_closes(
 
 def test_a_system_without_such_locks_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """In words: the database would not be safe there."""
-    monkeypatch.setattr(locks, "_SET", 9_999)
+    monkeypatch.setattr(locks, "_F_OFD_SETLK", 9_999)
     with pytest.raises(EngineError, match="needs open file description locks"):
         open_store(tmp_path / "runs.db")
 
@@ -145,7 +145,7 @@ def test_a_system_without_such_locks_is_refused(tmp_path: Path, monkeypatch: pyt
 # ------------------------------------------------------------------------------------------ one writer
 
 
-def test_one_process_writes_at_a_time(store: Store, other: PosixLocks) -> None:
+def test_one_process_writes_at_a_time(store: SqliteStore, other: PosixLocks) -> None:
     """Even if SQLite's own lock was lost in the middle of a commit."""
     assert store.locks.begin_writing(0)
     assert not other.begin_writing(0.01)
@@ -156,7 +156,7 @@ def test_one_process_writes_at_a_time(store: Store, other: PosixLocks) -> None:
     assert commit(store, starting("a")).operations[0].error is None
 
 
-def test_stores_of_one_process_write_in_turn(store: Store) -> None:
+def test_stores_of_one_process_write_in_turn(store: SqliteStore) -> None:
     """They share their locks, and so have to wait for each other otherwise."""
     second = open_store(store.path)
     assert store.locks.begin_writing(0)
@@ -169,7 +169,7 @@ def test_stores_of_one_process_write_in_turn(store: Store) -> None:
 # ------------------------------------------------------------------------------------------ who lives
 
 
-def test_a_worker_lives_until_it_is_dismissed(store: Store, other: PosixLocks) -> None:
+def test_a_worker_lives_until_it_is_dismissed(store: SqliteStore, other: PosixLocks) -> None:
     store.locks.register(7)
     read_files(store)
     assert [locks.is_alive(7) for locks in (store.locks, other)] == [True, True]
@@ -178,7 +178,7 @@ def test_a_worker_lives_until_it_is_dismissed(store: Store, other: PosixLocks) -
 
 
 def test_a_worker_lives_on_when_another_one_with_its_number_could_not_be_stored(
-    store: Store, other: PosixLocks
+    store: SqliteStore, other: PosixLocks
 ) -> None:
     """What was rolled back frees its number, and the next one of this process gets it before the first one hears."""
     store.liveness.register(7)
@@ -189,7 +189,7 @@ def test_a_worker_lives_on_when_another_one_with_its_number_could_not_be_stored(
     assert not other.is_alive(7)
 
 
-def test_a_forked_child_does_not_keep_a_dead_worker_alive(store: Store) -> None:
+def test_a_forked_child_does_not_keep_a_dead_worker_alive(store: SqliteStore) -> None:
     """It inherits the descriptors, and lets go of them."""
     code = (
         "import os, pathlib, sys, time\n"
@@ -216,7 +216,7 @@ def test_a_forked_child_does_not_keep_a_dead_worker_alive(store: Store) -> None:
 
 @pytest.mark.parametrize("name", ["runs.db", "file:runs.db?mode=ro", "link to runs.db"])
 def test_pythons_sqlite3_is_refused_the_database_of_this_process(
-    store: Store, name: str, monkeypatch: pytest.MonkeyPatch
+    store: SqliteStore, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """However it is spelled; the error names the file and says what to use."""
     install_sqlite3_guard()
@@ -226,7 +226,7 @@ def test_pythons_sqlite3_is_refused_the_database_of_this_process(
         sqlite3.connect(name, uri=name.startswith("file:"))
 
 
-def test_pythons_sqlite3_may_open_anything_else(store: Store, tmp_path: Path) -> None:
+def test_pythons_sqlite3_may_open_anything_else(store: SqliteStore, tmp_path: Path) -> None:
     """Also the same database once nobody here works on it."""
     install_sqlite3_guard()
     for name in (":memory:", "", tmp_path / "new.db", os.fsencode(tmp_path / "new.db")):

@@ -19,7 +19,7 @@ from osprotocol import Cancel, Client, RunOptions, RunStatus, blocking, task
 from osprotocol._blocking import background
 from osprotocol._foundation.clock import US_PER_S, SystemClock
 from osprotocol._lifecycle import commands as c
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.transaction import Transaction
 from osprotocol.errors import RunNotFoundError
 from osprotocol.workflow import known_workflows
@@ -79,27 +79,27 @@ def work_elsewhere(path: Path, clock: SystemClock, runs: int) -> None:
             transaction.apply(None, start_command(key=key, id=f"other{key}", workflow="rested.mail"))
             transaction.apply(key, c.Cancel("ann", "elsewhere"))
 
-    with closing(Store(path, clock, "off")) as other:
+    with closing(SqliteStore(path, clock, "off")) as other:
         assert commit(other, start_and_cancel).operations[0].error is None
 
 
-def rest(store: Store, runs: int, seconds: int = 60) -> None:
+def rest(store: SqliteStore, runs: int, seconds: int = 60) -> None:
     clock = store.clock
     assert isinstance(clock, SetClock)
     work_elsewhere(store.path, clock, runs)
     clock.at += seconds * US_PER_S
 
 
-def with_set_clock(store: Store) -> Store:
+def with_set_clock(store: SqliteStore) -> SqliteStore:
     store.clock = SetClock()
     return store
 
 
-def count_instructions(store: Store) -> list[bool]:
+def count_instructions(store: SqliteStore) -> list[bool]:
     """Note for each further instruction of the connection that follows and writes whether the write lock is held."""
     counted: list[bool] = []
     with store.lock:
-        store._connected().set_progress_handler(lambda: bool(counted.append(store._has_turn)), 1)
+        store._checked_connection().set_progress_handler(lambda: bool(counted.append(store._has_turn)), 1)
     return counted
 
 
@@ -201,7 +201,7 @@ def test_a_commit_during_a_poll_is_delivered_once(tmp_path: Path) -> None:
                 commit(other, notes.pop())
             return True
 
-        store._connected().exec_trace = commit_before_the_events_are_read
+        store._checked_connection().exec_trace = commit_before_the_events_are_read
         assert [event.number for _ in range(2) for event in store.poll()[1].events] == [1, 2]
 
 

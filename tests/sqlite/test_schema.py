@@ -464,7 +464,7 @@ def test_a_common_page_finds_its_rows_by_an_index(chosen: Filter | RequestFilter
         asked.append(sql)
         return True
 
-    store.loop_reader.reader.set_exec_trace(trace)
+    store.loop_reader.connection.set_exec_trace(trace)
     page = RunPage(chosen, 10, None, DIALECT) if isinstance(chosen, Filter) else RequestPage(chosen, 10, None, 0)
     page.read(store.loop_reader)
     store.close()

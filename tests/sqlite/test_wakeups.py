@@ -93,14 +93,14 @@ async def test_a_process_that_does_not_own_the_files_signals_too(path, monkeypat
 @pytest.mark.parametrize("instead", ["None", "os._exit(0)"], ids=["older release", "death"])
 async def test_a_commit_without_a_signal_is_noticed(path, instead) -> None:
     async with following(path) as engine:
-        await until(lambda: engine.router.feed._asleep)
+        await until(lambda: engine.router.feed._is_asleep)
         await notices_a_writer(engine, path, f"PosixLocks.signal_commit = lambda _: {instead}")
 
 
 async def test_a_signal_that_fails_leaves_the_commit_to_the_poll(path, monkeypatch) -> None:
     monkeypatch.setattr("osprotocol._sqlite.locks._touch", Mock(side_effect=PermissionError))
     async with following(path) as engine:
-        await until(lambda: engine.router.feed._asleep)
+        await until(lambda: engine.router.feed._is_asleep)
         with closing(open_store(path)) as other:
             assert commit(other, starting("a")).operations[0].error is None
             await until(lambda: engine.store.ids.run == 1)
@@ -124,7 +124,7 @@ async def test_the_poll_lasts_as_long_as_somebody_writes(path, is_ours) -> None:
         with closing(PosixLocks(str(path))) as locks, closing(apsw.Connection(str(path))) as program:
             assert locks.begin_writing(0) if is_ours else program.execute("BEGIN IMMEDIATE")
             await until(lambda: poll.call_count > 8)
-        await until(lambda: engine.router.feed._asleep)
+        await until(lambda: engine.router.feed._is_asleep)
 
 
 async def test_a_bystander_does_not_read_after_every_commit(path, monkeypatch) -> None:
@@ -134,7 +134,7 @@ async def test_a_bystander_does_not_read_after_every_commit(path, monkeypatch) -
     async with following(path) as engine, terminal(path):
         for number in range(50):
             await echo.start(number)
-        assert 0 < engine.store.counters.external_commits <= change_feed._MOST_NEEDLESS
+        assert 0 < engine.store.counters.external_commits <= change_feed._MAX_IRRELEVANT_SIGNALS
 
 
 def test_a_process_that_is_alone_sends_no_signal(path) -> None:

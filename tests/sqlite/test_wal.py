@@ -21,7 +21,7 @@ NOTABLE = 1 << 20
 @pytest.fixture(autouse=True)
 def _small_and_quick(monkeypatch):
     monkeypatch.setattr(survey, "_NOTABLE_LOG_BYTES", NOTABLE)
-    monkeypatch.setattr(wal, "_PAUSE_S", 0)
+    monkeypatch.setattr(wal, "_RETRY_DELAY_S", 0)
 
 
 def open_beside(made):

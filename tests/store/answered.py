@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from osprotocol import Context, connect, task, workflow
-from osprotocol._engine.views.queues import _Group
+from osprotocol._engine.views.queues import _RunGroup
 from osprotocol.connect import connect_hooked
 from tests.services.opening import engine_of
 
@@ -39,7 +39,7 @@ async def check_answered_runs_go_before_newer_ones(url: Any) -> None:
         await runs[0].approve()
         await runs[1].send("go")
         ready = await engine.readers.read(lambda reader: reader.query("unfinished_groups", engine.clock.now()))
-        since = {group.workflow: group.ready_since for group in map(_Group._make, ready)}
+        since = {group.workflow: group.ready_since for group in map(_RunGroup._make, ready)}
         assert since[answered.name] >= answered_at
         assert min(since.values()) >= began_at  # a head start is no waiting time
         async with connect(url, concurrency=1):

@@ -13,7 +13,7 @@ import apsw
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._foundation.clock import SystemClock
 from osprotocol._lifecycle import commands as c
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.rows import checksum
 from osprotocol._store.transaction import FunctionOperation, Transaction
@@ -23,7 +23,7 @@ from tests.patience import PATIENCE_S
 NOBODY = 65534
 
 
-class Small(Store):
+class Small(SqliteStore):
     """A store on a disk that has room for so many pages only."""
 
     pages = 1_000_000
@@ -35,24 +35,24 @@ class Small(Store):
 
     def resize(self, pages: int) -> None:
         self.pages = pages
-        self.commit_all(lambda transaction: self._connected().execute(f"PRAGMA max_page_count = {pages}"))
+        self.commit_all(lambda transaction: self._checked_connection().execute(f"PRAGMA max_page_count = {pages}"))
 
     def commit_all(self, *runs: Callable[[Transaction], Any]) -> CommitBatch:
         return commit(self, *runs)
 
 
-def sqlite_of(engine: EmbeddedEngine) -> Store:
+def sqlite_of(engine: EmbeddedEngine) -> SqliteStore:
     """The store of an engine, with what only SQLite's has."""
     store: Any = engine.store
-    assert isinstance(store, Store)
+    assert isinstance(store, SqliteStore)
     return store
 
 
-def open_store(path: Path) -> Store:
-    return Store(path, SystemClock(), "off")
+def open_store(path: Path) -> SqliteStore:
+    return SqliteStore(path, SystemClock(), "off")
 
 
-def commit(store: Store, *runs: Callable[[Transaction], Any]) -> CommitBatch:
+def commit(store: SqliteStore, *runs: Callable[[Transaction], Any]) -> CommitBatch:
     """Several operations in one transaction."""
     with store.lock:
         return store.commit([FunctionOperation(run) for run in runs])
@@ -74,7 +74,7 @@ def recording(key: int, value: str) -> Callable[[Transaction], Any]:
 
 def insert_old(connection: apsw.Connection, story: Story) -> None:
     """A run, as a file of an older version holds it: with fewer columns."""
-    _insert(connection, "runs", vars(story.state.but(owner=None, executing=False, ready_at=None)))
+    _insert(connection, "runs", vars(story.state.replace(owner=None, executing=False, ready_at=None)))
     for number, event in enumerate(story.events, 1):
         _insert(connection, "journal", {"id": number, "run": 1, **event._asdict(), "checksum": checksum(1, event)})
     for request in story.requests.values():
@@ -92,9 +92,9 @@ def as_ordinary_user(path: Path) -> str:
     """What opening the database says to a user who is not root."""
     code = (
         "import os, sys, pathlib\n"
-        "from osprotocol._sqlite.store import Store; from osprotocol._foundation.clock import SystemClock\n"
+        "from osprotocol._sqlite.store import SqliteStore; from osprotocol._foundation.clock import SystemClock\n"
         f"if os.geteuid() == 0: os.setgroups([]); os.setgid({NOBODY}); os.setuid({NOBODY})\n"
-        "try: Store(pathlib.Path(sys.argv[1]), SystemClock()); print('opened')\n"
+        "try: SqliteStore(pathlib.Path(sys.argv[1]), SystemClock()); print('opened')\n"
         "except Exception as error: print(type(error).__name__, error)"
     )
     command = [sys.executable, "-c", code, str(path)]

@@ -7,14 +7,14 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.counters import StoreCounters
 from osprotocol._store.owned_runs import OwnedRuns
-from osprotocol._store.pending_work import PendingWork
+from osprotocol._store.pending_work import WorkHints
 from osprotocol._store.transaction import Change
 from osprotocol._store.worker_status import WorkerStatusCheck
 from tests.store.stores import commit, open_store, recording, starting
 
 WORKER, OTHER_WORKER = 7, 8
-OURS = RunState().but(key=1, owner=WORKER)
-NEW_RUN = RunState().but(key=2)
+OURS = RunState().replace(key=1, owner=WORKER)
+NEW_RUN = RunState().replace(key=2)
 
 
 def committed(state):
@@ -30,12 +30,12 @@ def owned():
 
 
 def test_a_commit_caches_the_runs_of_the_worker(owned):
-    assert (owned.get(1), list(owned), owned.among({1, 2})) == (OURS, [1], {1})
+    assert (owned.get(1), list(owned), owned.filter_cached({1, 2})) == (OURS, [1], {1})
 
 
 @pytest.mark.parametrize("owner", [None, OTHER_WORKER])
 def test_a_commit_forgets_a_run_that_leaves_the_worker(owned, owner):
-    owned.apply_commit(committed(OURS.but(owner=owner)))
+    owned.apply_commit(committed(OURS.replace(owner=owner)))
     assert 1 not in owned
 
 
@@ -46,18 +46,18 @@ def test_a_client_does_not_own_the_runs_without_an_owner():
 
 
 def test_a_change_by_another_process_replaces_the_cached_state(owned):
-    owned.refresh(1, OURS.but(event=9))
+    owned.refresh(1, OURS.replace(event=9))
     assert owned.get(1).event == 9
 
 
-@pytest.mark.parametrize("state", [None, OURS.but(owner=None), OURS.but(owner=OTHER_WORKER)])
+@pytest.mark.parametrize("state", [None, OURS.replace(owner=None), OURS.replace(owner=OTHER_WORKER)])
 def test_a_run_that_another_process_deletes_or_takes_is_forgotten(owned, state):
     owned.refresh(1, state)
     assert 1 not in owned
 
 
 def test_a_change_by_another_process_adds_no_run(owned):
-    owned.refresh(2, OURS.but(key=2))
+    owned.refresh(2, OURS.replace(key=2))
     assert 2 not in owned
 
 
@@ -69,10 +69,10 @@ def test_a_cleared_run_is_cached_again_by_its_next_commit(owned):
 
 
 def test_ready_runs_add_up_until_they_are_taken():
-    work = PendingWork()
+    work = WorkHints()
     work.add_ready(2)
     work.add_ready(3)
-    assert [work.take_ready().about, work.take_ready().about] == [5, 0]
+    assert [work.take_ready().estimated_count, work.take_ready().estimated_count] == [5, 0]
 
 
 @pytest.mark.parametrize(
@@ -86,14 +86,14 @@ def test_ready_runs_add_up_until_they_are_taken():
     ],
 )
 def test_only_a_single_ready_run_is_predicted(added, predicted):
-    work = PendingWork()
+    work = WorkHints()
     for runs, state in added:
         work.add_ready(runs, state)
     assert work.take_ready().predicted is predicted
 
 
 def test_a_prediction_does_not_pass_to_the_next_run():
-    work = PendingWork()
+    work = WorkHints()
     work.add_ready(1, NEW_RUN)
     work.take_ready()
     work.add_ready(1)
@@ -101,7 +101,7 @@ def test_a_prediction_does_not_pass_to_the_next_run():
 
 
 def test_the_earliest_timer_is_taken_once():
-    work = PendingWork()
+    work = WorkHints()
     for due_at in (30, 10, None, 20):
         work.add_timer(due_at)
     assert [work.take_due_at(), work.take_due_at()] == [10, None]

@@ -22,15 +22,15 @@ def test_pauses_are_stored_as_sorted_arrays(tmp_path):
 
 
 def test_the_pause_of_a_workflow_comes_before_that_of_its_queue():
-    assert [PAUSES.holding(name, "mail") for name in ("bill", "other")] == [BILL, MAIL]
+    assert [PAUSES.find_pause(name, "mail") for name in ("bill", "other")] == [BILL, MAIL]
 
 
 def test_a_run_is_held_by_the_pause_of_its_parent():
-    parent = RunState().but(key=1, workflow="bill")
-    child = RunState().but(key=2, workflow="other", parent=1)
+    parent = RunState().replace(key=1, workflow="bill")
+    child = RunState().replace(key=2, workflow="other", parent=1)
     assert PAUSES.find_paused(child, {1: parent}.get, {}.get) == PausedRun(parent, BILL)
 
 
 def test_a_run_without_a_queue_is_in_the_one_that_its_workflow_declares():
-    run = RunState().but(key=1, workflow="other")
+    run = RunState().replace(key=1, workflow="other")
     assert PAUSES.find_paused(run, {}.get, {"other": "mail"}.get) == PausedRun(run, MAIL)

@@ -185,7 +185,7 @@ async def test_a_thread_keeps_nothing_of_its_last_job() -> None:
         weakref.finalize(outcome, loop.call_soon_threadsafe, forgotten.set)
         return outcome
 
-    thread.do(job, lambda outcome: None)
+    thread.submit(job, lambda outcome: None)
     async with asyncio.timeout(PATIENCE_S):
         await forgotten.wait()
     await thread.close()

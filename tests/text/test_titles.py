@@ -14,7 +14,7 @@ from pydantic import BaseModel, Field, SecretStr
 
 from osprotocol import Context, step, workflow
 from osprotocol._foundation.limits import ARGUMENTS_BYTES, TITLE_CHARACTERS
-from osprotocol._runtime.calls.arguments import excerpt, titled
+from osprotocol._runtime.calls.arguments import call_title, excerpt
 from osprotocol._text.titles import Title
 from osprotocol._values.json import encode
 from osprotocol.errors import InvalidOptionError
@@ -68,7 +68,7 @@ def title(text: Any, function: Any = count) -> Title:
 )
 def test_a_title_names_parts_of_the_arguments(text: str, expected: str) -> None:
     """By names, keys and indices; what is not there is shown as it is written."""
-    assert titled(title(text, refund), refund, (ORDER,), {}) == expected
+    assert call_title(title(text, refund), refund, (ORDER,), {}) == expected
 
 
 @pytest.mark.parametrize(
@@ -171,7 +171,7 @@ def test_any_callable_tells_its_arguments() -> None:
     """A method and a callable object, also one without a hash, by the names behind `self`."""
     assert excerpt(Shop("tea").sell, ("cup",), {}) == {"item": "cup"}
     assert excerpt(Shop("tea"), ("cup",), {}) == {"item": "cup"}
-    assert titled(title("{item}", Shop.sell), Shop("tea").sell, ("cup",), {}) == "cup"
+    assert call_title(title("{item}", Shop.sell), Shop("tea").sell, ("cup",), {}) == "cup"
 
 
 def test_long_arguments_leave_room_for_the_others() -> None:

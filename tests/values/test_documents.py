@@ -9,7 +9,7 @@ from pydantic import AnyHttpUrl
 from osprotocol import File, Link
 from osprotocol._foundation import limits
 from osprotocol._text.facts import facts_in
-from osprotocol._values.attachments import attachment_of, describe, link_of
+from osprotocol._values.attachments import attachment_of, describe_document, link_of
 from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError
 
@@ -69,7 +69,7 @@ def test_a_link_takes_a_url_of_pydantic():
 
 @pytest.mark.parametrize("value", [{**DESCRIBED, "amount": 5}, {"$link": "https://example.com", "amount": 5}])
 def test_an_object_with_further_fields_is_data(value):
-    assert describe(value) is None
+    assert describe_document(value) is None
 
 
 def test_a_list_of_requests_names_a_file_in_one_fact():

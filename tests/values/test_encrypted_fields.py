@@ -20,7 +20,7 @@ from pydantic import (
     model_serializer,
 )
 
-from osprotocol._runtime.calls.arguments import excerpt, titled, with_serialized
+from osprotocol._runtime.calls.arguments import call_title, excerpt, with_serialized
 from osprotocol._text.titles import Title
 from osprotocol._values.json import decode
 from osprotocol._values.redaction import MASK
@@ -244,7 +244,7 @@ def test_an_excerpt_leaves_out_an_excluded_field():
 
 def test_a_title_keeps_its_text():
     title = Title("step.title", "Debit {maybe}", list(signature(typed).parameters.values()), {})
-    assert titled(title, typed, (), {"maybe": IBAN}) == f"Debit {IBAN}"
+    assert call_title(title, typed, (), {"maybe": IBAN}) == f"Debit {IBAN}"
 
 
 def test_the_path_of_a_difference_ends_where_the_serialized_form_does():

@@ -15,7 +15,7 @@ import pytest
 from pydantic import BaseModel
 
 from osprotocol._foundation import limits
-from osprotocol._values.iterators import Allowance
+from osprotocol._values.iterators import IteratorBudget
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.errors import InvalidValueError, LimitExceededError
@@ -144,7 +144,7 @@ def test_a_generator_is_stored_as_its_list_although_its_models_exceed_the_limit(
 @pytest.mark.parametrize("name", MODELS)
 def test_items_that_were_held_compressed_are_stored_as_those_of_a_list(name: str) -> None:
     annotation, make = MODELS[name]
-    within = Allowance("value", "VALUE_BYTES")
+    within = IteratorBudget("value", "VALUE_BYTES")
     within.drain([bytearray(2**20)] * 64)  # from here on, items are compressed
     codec = Codec[Any](list[annotation], "value")
     held, plain = codec.dump(within.drain(make() for _ in range(16)))[0], codec.dump([make() for _ in range(16)])[0]

@@ -11,13 +11,13 @@ from hypothesis import strategies as st
 
 from osprotocol._values.json import digest, encode
 from osprotocol._values.large import (
-    Large,
-    expanded,
+    LoadedRecord,
+    expand_placeholder,
+    format_placeholder,
     large_value_in,
     needs_loading,
     placeholder_for,
     placeholder_in,
-    text_of,
     with_last_field,
 )
 from osprotocol.protocol.large import preview
@@ -31,7 +31,7 @@ HEADS = ('{"expired":false,"value":', '{"runId":"r1","status":"completed","error
 
 
 def whole(text: str) -> Any:
-    return json.loads(expanded(str(text) if not isinstance(text, Large) else text))
+    return json.loads(expand_placeholder(str(text) if not isinstance(text, LoadedRecord) else text))
 
 
 @given(VALUES)
@@ -92,4 +92,4 @@ def test_the_text_can_be_made_from_what_is_known_of_the_value() -> None:
     text = placeholder_for(encode("x" * 9_000).encode())
     shown, large = preview(text)
     assert large is not None
-    assert text_of(large.digest, large.size, shown) == text
+    assert format_placeholder(large.digest, large.size, shown) == text

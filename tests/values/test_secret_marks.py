@@ -7,7 +7,7 @@ from pydantic import BaseModel, Field
 
 from osprotocol._definition.parameters import Parameters, digest_of_input
 from osprotocol._values.edits.unchanged_parts import with_notes_of
-from osprotocol._values.redaction import mark_of, redact_json
+from osprotocol._values.redaction import redact_json, secrets_schema_of
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol._values.type_metadata import metadata_for
@@ -22,12 +22,16 @@ class Card(BaseModel):
 @pytest.mark.parametrize("rest", [1, (1, 2)])
 def test_declaring_a_secret_keeps_the_digest_of_an_input(rest):
     plain, marked = (Parameters("w", {"pin": one, "rest": list}, {}).dump(("1", [rest]), {}) for one in (str, Pin))
-    assert (mark_of(plain), bool(mark_of(marked)), digest_of_input(marked)) == (None, True, digest_of_input(plain))
+    assert (secrets_schema_of(plain), bool(secrets_schema_of(marked)), digest_of_input(marked)) == (
+        None,
+        True,
+        digest_of_input(plain),
+    )
 
 
 def test_a_mark_does_not_grow_with_a_dict():
     few, many = (Codec(dict[int, Pin], "pins").dump(dict.fromkeys(range(size), "1"))[0] for size in (50, 500))
-    assert mark_of(few) == mark_of(many) == {"additionalProperties": {"writeOnly": True}}
+    assert secrets_schema_of(few) == secrets_schema_of(many) == {"additionalProperties": {"writeOnly": True}}
 
 
 def test_an_edit_as_plain_json_keeps_the_mark_of_an_earlier_edit():

@@ -70,9 +70,9 @@ def changes(before, after):
 @pytest.mark.parametrize("edit", EDITS.values(), ids=EDITS)
 def test_a_retaken_snapshot_finds_a_change_in_an_old_item(edit):
     messages = [message() for _ in range(30)]
-    before = Snapshot("root", messages[:-1], everything).retaken(messages, everything)
+    before = Snapshot("root", messages[:-1], everything).retake(messages, everything)
     edit(messages[3])
-    assert changes(before, before.retaken(messages, everything))[0][0].startswith("root[3]")
+    assert changes(before, before.retake(messages, everything))[0][0].startswith("root[3]")
 
 
 @pytest.mark.parametrize("seed", range(10))
@@ -83,17 +83,17 @@ def test_a_chain_of_retaken_snapshots_agrees_with_fresh_ones(seed):
         if chance.random() < 0.4:
             chance.choice([*EDITS.values()])(chance.choice(messages))
         messages = chance.choice(MOVES)(messages)
-        next_fresh, next_reused = Snapshot("root", messages, everything), reused.retaken(messages, everything)
+        next_fresh, next_reused = Snapshot("root", messages, everything), reused.retake(messages, everything)
         assert changes(reused, next_reused) == changes(fresh, next_fresh)
-        assert (next_reused.readings.keys(), next_reused.size) == (next_fresh.readings.keys(), next_fresh.size)
+        assert (next_reused.copies.keys(), next_reused.size) == (next_fresh.copies.keys(), next_fresh.size)
         fresh, reused = next_fresh, next_reused
 
 
 def test_only_the_new_items_of_a_grown_list_are_read(monkeypatch):
-    messages, read, holders = [message() for _ in range(100)], snapshots.read, []
+    messages, read, holders = [message() for _ in range(100)], snapshots.copy_shallowly, []
     before = Snapshot("root", messages, everything)
-    monkeypatch.setattr(snapshots, "read", lambda value, **how: holders.append(value) or read(value, **how))
-    before.retaken([*messages, message()], everything)
+    monkeypatch.setattr(snapshots, "copy_shallowly", lambda value, **how: holders.append(value) or read(value, **how))
+    before.retake([*messages, message()], everything)
     assert sum(isinstance(holder, Message) for holder in holders) == 1
 
 
@@ -101,23 +101,23 @@ def test_only_the_new_items_of_a_grown_list_are_read(monkeypatch):
 def test_a_cached_copy_follows_changes_in_place(edit):
     messages, cache = [message() for _ in range(20)], ListCache(copy.deepcopy)
     for _ in range(3):
-        cache.converted(messages)
-        cache.converted(messages)
+        cache.convert(messages)
+        cache.convert(messages)
         edit(messages[3])
-        assert cache.converted(messages) == messages
+        assert cache.convert(messages) == messages
 
 
 def test_a_cached_copy_follows_a_replaced_item():
     messages, cache = [message() for _ in range(40)], ListCache(copy.deepcopy)
     for _ in range(2):
-        cache.converted(messages)
+        cache.convert(messages)
     messages[3] = "removed"
-    assert [cache.converted(messages) for _ in range(2)] == [messages] * 2
+    assert [cache.convert(messages) for _ in range(2)] == [messages] * 2
 
 
 def test_the_old_items_of_a_growing_list_are_not_converted_again():
     counts, messages = [], []
     cache = ListCache(lambda items: counts.append(len(items)) or items)
     for _ in range(200):
-        cache.converted(messages := [*messages, message()])
+        cache.convert(messages := [*messages, message()])
     assert sum(counts) < 10 * len(messages)

@@ -50,7 +50,9 @@ def test_a_plain_result_is_checked_once_unless_its_type_has_user_code(osp, monke
     def rows() -> kind:
         return [{"id": 1}]
 
-    checked, check = [], Codec._check
-    monkeypatch.setattr(Codec, "_check", lambda codec, *given: checked.append(codec.what) or check(codec, *given))
+    checked, check = [], Codec._check_round_trip
+    monkeypatch.setattr(
+        Codec, "_check_round_trip", lambda codec, *given: checked.append(codec.what) or check(codec, *given)
+    )
     assert task(name=f"results.rows{count}")(rows).delay().result() == [{"id": 1}]
     assert sum(what.startswith("result") for what in checked) == count

@@ -61,7 +61,7 @@ def test_a_frame_matches_the_digest_that_a_release_gave_it_under_pandas_2(gap):
         cells = pd.DataFrame({0: pd.Series([text, gap], dtype=dtype), 1: TIMES.as_unit(unit)})
         return (cells.set_axis(pd.Index(["name", "at"], dtype=dtype), axis=1),)
 
-    recorded = Fingerprint(Arguments(frame("a", object, "ns"), {}).released.digest, identity=IdentityDigests())
+    recorded = Fingerprint(Arguments(frame("a", object, "ns"), {}).legacy_form.digest, identity=IdentityDigests())
     assert [Arguments(frame(one, "str", "us"), {}).differing(recorded) is None for one in "ab"] == [True, False]
 
 

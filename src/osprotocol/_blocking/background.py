@@ -25,7 +25,7 @@ from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.clock import keep_ticking, monotonic_s
 from osprotocol._foundation.platform import after_any_fork, at_fork, notice_fork
 from osprotocol._runtime import django_connections
-from osprotocol._sqlite.database import BUSY_MS, identity_of
+from osprotocol._sqlite.database import BUSY_TIMEOUT_MS, file_identity
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.client import Client
 from osprotocol.connect import connect
@@ -33,7 +33,7 @@ from osprotocol.connect import connect
 if TYPE_CHECKING:
     from osprotocol._blocking.direct import Direct
 
-_PAUSE_S: Final = BUSY_MS / 1_000 + 5
+_PAUSE_S: Final = BUSY_TIMEOUT_MS / 1_000 + 5
 """How long a fork waits for the work in progress: longer than a commit waits for a locked file."""
 _CLOSE_S: Final = 5.0
 """How long the exit waits for the clients to close. Everything that a call has returned is stored before."""
@@ -57,9 +57,9 @@ class _Shared:
         await client._open_unlisted()
         self.engine = engine_of(client)
         if self.engine.capabilities["callbacks"]:
-            self.engine.callbacks.off_the_loop = _in_new_thread
+            self.engine.callbacks.run_in_thread = _in_new_thread
             self.engine.callbacks.is_secondary = lambda: _is_connected_to(target)
-        self._file = None if self.path is None else identity_of(self.path)
+        self._file = None if self.path is None else file_identity(self.path)
         if hasattr(self.engine, "store"):
             self.engine.router.feed.release_dropped = self._release_dropped
             self.direct = None if has_green_threads() else self._new_direct(client)
@@ -72,7 +72,7 @@ class _Shared:
         if path is None:
             return Direct(self.engine)
         try:
-            return SqliteDirect(self.engine, NewHandles(client), lambda: identity_of(path) == file)
+            return SqliteDirect(self.engine, NewHandles(client), lambda: file_identity(path) == file)
         except RuntimeError:
             return None  # Python 3.12 starts no thread in an `atexit` function, and the loop needs none
 
@@ -87,12 +87,12 @@ class _Shared:
         """False after the connection has failed, or the file was deleted or replaced."""
         if not self.opening.done():
             return True
-        return self.engine is not None and (self.path is None or identity_of(self.path) == self._file)
+        return self.engine is not None and (self.path is None or file_identity(self.path) == self._file)
 
     @property
     def is_in_sqlite(self) -> bool:
         """Whether another thread may be executing SQLite's code for it."""
-        return self.path is not None and not (self.engine.writer.is_settled and self.engine.readers.is_idle)
+        return self.path is not None and not (self.engine.writer.is_between_commits and self.engine.readers.is_idle)
 
 
 def _is_connected_to(target: Target) -> bool:
@@ -107,7 +107,7 @@ async def _in_new_thread(callback: Callable[..., Any], *args: Any) -> Any:
     def work() -> None:
         if outcome.set_running_or_notify_cancel():
             try:
-                with django_connections.released():
+                with django_connections.closing_connections():
                     value = callback(*args)
             except BaseException as error:  # noqa: BLE001 - it is raised on the loop
                 is_ordinary = isinstance(error, Exception) and not isinstance(error, StopIteration)

@@ -1,4 +1,4 @@
-"""`Call`: one coroutine that runs on an event loop while a thread or greenlet waits for it."""
+"""`BlockingCall`: one coroutine that runs on an event loop while a thread or greenlet waits for it."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class LoopBlockedError(Exception):
     """The loop has not begun a call in time, and will not execute it any more."""
 
 
-class Call(Generic[T]):
+class BlockingCall(Generic[T]):
     """Runs `function` on `loop`. Create it in the thread or greenlet that waits.
 
     Args:

@@ -34,7 +34,7 @@ from osprotocol.workflow import Workflow
 
 if TYPE_CHECKING:
     from osprotocol._engine.engine import EmbeddedEngine
-    from osprotocol._postgres.store import Store as PostgresStore
+    from osprotocol._postgres.store import PostgresStore as PostgresStore
 
 T = TypeVar("T")
 _QUICK_S: Final = 1.0
@@ -80,9 +80,9 @@ class Started:
         else:
             store.follow()
         while changed.wait(until - monotonic_s()):
-            event = store.on_idle_connection(partial(store.last_event, self._state.key, _QUICK_S))
+            event = store.with_idle_connection(partial(store.read_last_event, self._state.key, _QUICK_S))
             if event is not None and event.status is RunStatus.COMPLETED and not large_value_in(event.value or ""):
-                self._state = self._state.but(status=event.status, ended_at=event.at, ready_at=None)
+                self._state = self._state.replace(status=event.status, ended_at=event.at, ready_at=None)
                 self.result = event.value
             if event is None or event.type not in _ON_ITS_WAY or monotonic_s() > until:
                 return
@@ -153,7 +153,7 @@ class SqliteDirect(Direct):
         engine.writer.thread.start()
 
     def _commit(self, operation: Operation) -> bool:
-        return bool(self._engine.writer.thread.call(partial(self._commit_here, operation)))
+        return bool(self._engine.writer.thread.call_and_wait(partial(self._commit_here, operation)))
 
     def _commit_here(self, operation: Operation) -> bool:
         self.thread = threading.get_ident()

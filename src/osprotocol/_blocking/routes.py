@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from osprotocol._blocking.background import background, leaving_nothing
-from osprotocol._blocking.call import Call, LoopBlockedError, call_soon, reject_own_loop
+from osprotocol._blocking.call import BlockingCall, LoopBlockedError, call_soon, reject_own_loop
 from osprotocol._blocking.forks import no_fork
 from osprotocol._client.current import Connected, Target, callback_by_thread, connected
 from osprotocol._foundation.platform import is_uwsgi_master
@@ -98,7 +98,7 @@ class OwnRoute(Route):
                 raise BlockingCallError(
                     "on the thread that commits for the blocking client", "call from another thread"
                 )
-            return Call(own.loop, function, Context(), None if waits else is_in_sqlite_transaction).wait()
+            return BlockingCall(own.loop, function, Context(), None if waits else is_in_sqlite_transaction).wait()
 
 
 class ConnectedRoute(Route):
@@ -122,14 +122,14 @@ class ConnectedRoute(Route):
                 "if that loop waits for this thread, let it use 'await asyncio.to_thread(...)'",
             ) from None
 
-    def _new_call(self, function: Callable[[], Awaitable[T]]) -> Call[T]:
+    def _new_call(self, function: Callable[[], Awaitable[T]]) -> BlockingCall[T]:
         known = self._known
         if known.process != os.getpid():
             raise ForkedProcessError()
         if not known.loop.is_running():
             raise EngineClosedError()
         reject_own_loop(known.thread, "the connected client")
-        return Call(known.loop, function, known.variables)
+        return BlockingCall(known.loop, function, known.variables)
 
     def for_start(self) -> Route:
         """Return another route to the same runs if the loop stands still: it may be waiting for this thread."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, Protocol, TypeVar
 
-from osprotocol._values.identity.sets import former_of, in_order
+from osprotocol._values.identity.sets import in_order, unsorted_json_of
 from osprotocol.engine import Engine
 from osprotocol.errors import IdempotencyConflictError
 from osprotocol.protocol.run import RunOptions
@@ -42,7 +42,7 @@ async def store_runs(engine: Engine, runs: list[R], options: RunOptions | None) 
     try:
         return await engine.start_many(runs[0].workflow, inputs, options)
     except IdempotencyConflictError:
-        if (former := as_given(runs, list(map(former_of, inputs)))) == inputs:
+        if (former := as_given(runs, list(map(unsorted_json_of, inputs)))) == inputs:
             raise
     ids = await engine.start_many(runs[0].workflow, former, options)
     return list(map(dict(zip(as_given(runs, runs), ids, strict=True)).__getitem__, runs))

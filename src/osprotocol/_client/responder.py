@@ -13,7 +13,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import approval_text
 from osprotocol._values.attachments import Attachment
 from osprotocol._values.parsing import parse
-from osprotocol._values.problems import find_problem, is_beyond_json
+from osprotocol._values.problems import find_problem, is_json_limit_problem
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.documents import File
 from osprotocol.engine import Engine, Message, Update
@@ -133,7 +133,7 @@ class Responder:
         try:
             text = dump_untyped(value, "answer", "answer")
         except InvalidValueError as error:
-            if is_beyond_json(error.problems[0][1]):
+            if is_json_limit_problem(error.problems[0][1]):
                 raise  # the same error as for such JSON over HTTP
             raise InvalidAnswerError(self._run_id, request_id or "", error.problems) from None
         parse(text, "answer")

@@ -15,7 +15,7 @@ from pydantic import ValidationError
 from osprotocol._definition.parameters import Arguments, Parameters
 from osprotocol._values.frames import scalars
 from osprotocol._values.inspection.traversal import levels_of
-from osprotocol._values.serialization.codec import Report
+from osprotocol._values.serialization.codec import LossReporter
 from osprotocol._values.serialization.substitution import is_lazy_text
 from osprotocol.errors import InvalidValueError, _wording
 
@@ -56,7 +56,7 @@ class CallParameters(Parameters):
             del schema["properties"][POSITIONAL]
         return schema
 
-    def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: Report | None = None) -> bytes:
+    def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: LossReporter | None = None) -> bytes:
         values = self._values((args, kwargs))
         if not self._is_decorated:
             values.pop(POSITIONAL, None)

@@ -10,7 +10,7 @@ from pathlib import Path
 from types import FunctionType, MethodType
 from typing import Any
 
-from osprotocol._values.inspection.annotations import code_of
+from osprotocol._values.inspection.annotations import underlying_function
 
 _RUNNERS = frozenset(("run", "run_until_complete", "run_coroutine_threadsafe", "run_sync", "async_to_sync"))
 
@@ -31,7 +31,7 @@ def is_async(function: Callable[..., Any]) -> bool:
         elif hasattr(wrapper, "__wrapped__"):
             wrapper = wrapper.__wrapped__
         else:
-            return inspect.iscoroutinefunction(code_of(wrapper))
+            return inspect.iscoroutinefunction(underlying_function(wrapper))
     return True
 
 

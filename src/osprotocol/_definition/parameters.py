@@ -17,13 +17,13 @@ from osprotocol._values.inspection.kinds import SCALARS, kind_of
 from osprotocol._values.json import digest, encode
 from osprotocol._values.problems import has_only_unknown_fields, unknown_fields
 from osprotocol._values.schemas.durations import with_iso_durations
-from osprotocol._values.schemas.reader import branches, child_branches, properties_of
-from osprotocol._values.serialization.binary import with_any_bytes
-from osprotocol._values.serialization.codec import EXACT, Codec, Report
+from osprotocol._values.schemas.reader import child_branches, expand_branches, properties_of
+from osprotocol._values.serialization.binary import with_binary_support
+from osprotocol._values.serialization.codec import LOSSLESS_TYPES, Codec, LossReporter
 from osprotocol._values.serialization.core_schemas import is_plain_json
 from osprotocol._values.serialization.ignored_fields import ignored_fields
 from osprotocol._values.serialization.losses import warn_of_losses
-from osprotocol._values.serialization.provenance import comparable, provenance_of
+from osprotocol._values.serialization.provenance import digest_form, provenance_of
 from osprotocol._values.serialization.roundtrip import Loss, is_same
 from osprotocol._values.type_metadata import ValueWithMetadata, has_metadata, metadata_of, notes_in, without_metadata
 from osprotocol.errors import InvalidValueError
@@ -36,7 +36,7 @@ Arguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
 
 def digest_of_input(data: bytes) -> str:
     """Return the input digest for a run's row. Its prefix marks the input as an object of named fields."""
-    return f"{_NAMED}{digest(comparable(data) if has_metadata(data) else data)}"
+    return f"{_NAMED}{digest(digest_form(data) if has_metadata(data) else data)}"
 
 
 class Parameters:
@@ -60,7 +60,7 @@ class Parameters:
         self._is_remote = self.strict = False
         self._positional = self._names[:positional]
         # A renamed parameter must never fall back to its default, so unknown fields are rejected.
-        kinds = {name: with_any_bytes(kind) for name, kind in types.items()}
+        kinds = {name: with_binary_support(kind) for name, kind in types.items()}
         kinds |= {name: _optional(kinds[name], default) for name, default in defaults.items()}
         fields: Any = cast(Any, TypedDict)(owner, kinds)
         fields.__pydantic_config__ = ConfigDict(
@@ -69,7 +69,7 @@ class Parameters:
         self._codec: Codec[dict[str, Any]] = Codec(
             fields,
             self.what,
-            is_lossless=all(kind in EXACT for kind in types.values()),
+            is_lossless=all(kind in LOSSLESS_TYPES for kind in types.values()),
             undeclared=[name for name, kind in types.items() if kind is Any],
             is_input=True,
         )
@@ -148,7 +148,7 @@ class Parameters:
             return None
         return encode(stored) + metadata_of(data), removed
 
-    def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: Report | None = None) -> bytes:
+    def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: LossReporter | None = None) -> bytes:
         """Return the JSON of a call's arguments, including the defaults of omitted ones.
 
         Serialization losses are passed to `report`; without one, they cause a Python warning or an error.
@@ -272,12 +272,12 @@ class Parameters:
         known = self.dump(*self.load(stored, digest), lambda what, losses: None)
         is_bare = (
             not exactly
-            and not metadata_of(comparable(metadata_of(stored).encode()))
+            and not metadata_of(digest_form(metadata_of(stored).encode()))
             and not provenance_of(data).is_needed
         )
         if known == data or (is_bare and without_metadata(known) == without_metadata(data)):
             return True
-        if exactly and notes_in(comparable(known)) != notes_in(comparable(data)):
+        if exactly and notes_in(digest_form(known)) != notes_in(digest_form(data)):
             return False
         one, other = self._codec.load(known), self._codec.load(data)
         return is_same(one, other) and (not as_written or canonical(one) == canonical(other))
@@ -365,7 +365,7 @@ def other_bare_fields(schema: Mapping[str, Any] | None) -> Mapping[str, Any] | N
 
 def _bare_variants(schema: Mapping[str, Any] | None) -> list[Mapping[str, Any]]:
     kinds = list((schema or {}).get("properties", {}).values())
-    return branches(kinds, schema or {}) if len(kinds) == 1 else []
+    return expand_branches(kinds, schema or {}) if len(kinds) == 1 else []
 
 
 def only_name(schema: Mapping[str, Any] | None) -> str | None:

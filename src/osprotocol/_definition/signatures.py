@@ -48,17 +48,17 @@ def result_codec(
 ) -> Codec[Any]:
     """Return the codec of a result with that annotation."""
     from osprotocol._values.serialization.codec import Codec  # loads pydantic, which is slow to import
-    from osprotocol._values.serialization.task_result import TaskResult
+    from osprotocol._values.serialization.task_result import TaskResultCodec
 
     # A workflow that only ends chapters never returns, and so says.
     annotation = None if annotation in (NoReturn, Never) else annotation
     if is_task_kept is None:
         return Codec(annotation, what, is_step_result=is_step_result)
-    return TaskResult(annotation, what, is_kept=is_task_kept)
+    return TaskResultCodec(annotation, what, is_kept=is_task_kept)
 
 
 def own_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:
     """Return the codec of a step that has ``codec=``."""
-    from osprotocol._values.serialization.codec import OwnCodec
+    from osprotocol._values.serialization.codec import CustomCodec
 
-    return OwnCodec(codec, what)
+    return CustomCodec(codec, what)

@@ -45,7 +45,7 @@ class Backend(ABC):
         """Return a pool of up to `max_threads` threads for database work that would block the event loop."""
         return DatabaseThread(max_threads)
 
-    def monitor(self, worker: Worker, log_level: int) -> Callable[[], None]:
+    def start_monitoring(self, worker: Worker, log_level: int) -> Callable[[], None]:
         """Start the event loop watchdog and the capture of runs' logs. Return a function that stops both.
 
         The engine calls this once, when it becomes a worker. It also loads and starts what the first run will need.

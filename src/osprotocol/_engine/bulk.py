@@ -23,7 +23,7 @@ from osprotocol._client.bulk import PAUSING, families_in_order, rejected
 from osprotocol._client.verdict import Verdict
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import retry_fork
-from osprotocol._engine.views.lookup import Find, find_each, find_run
+from osprotocol._engine.views.lookup import RunFinder, find_each, find_run
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
@@ -39,27 +39,28 @@ from osprotocol.errors import CorruptDatabaseError, OSProtocolError, RunNotFound
 from osprotocol.protocol.events import CANCELLING, BulkResult
 from osprotocol.protocol.run import RunStatus
 
-_EVENTS_AT_ONCE = 10_000
+_MAX_EVENTS_PER_COMMIT = 10_000
 """How many events the retries of one commit may copy. It also bounds the size of the families that are prefetched."""
 
 
-class _Member(NamedTuple):
+class _Target(NamedTuple):
     """One of the runs that a bulk action applies to.
 
     Attributes:
         name: the run's id as the caller gave it, which may be shortened. The result is reported under this name.
         run: the state at the time of the lookup, which may be outdated by the time of the commit.
-        who: the person for whom a server acts, with an idempotency key for this run alone; None outside a server.
-        above: in a cancel, the ids of the run's ancestors that are being cancelled too, outermost first.
+        actor: the person for whom a server acts, with an idempotency key for this run alone; None outside a server.
+        selected_ancestor_ids: in a cancel, the ids of the run's ancestors that are being cancelled too, outermost
+            first.
     """
 
     name: str
     run: RunState
-    who: Acting | None
-    above: tuple[str, ...] = ()
+    actor: Acting | None
+    selected_ancestor_ids: tuple[str, ...] = ()
 
 
-def _acting_on(name: str, actor: Acting | None) -> Acting | None:
+def _actor_for_run(name: str, actor: Acting | None) -> Acting | None:
     """Return the actor with an ``Idempotency-Key`` that is specific to one run.
 
     A key can be used for only one change. With a key for each run, a repeated request still reaches the runs that the
@@ -70,7 +71,7 @@ def _acting_on(name: str, actor: Acting | None) -> Acting | None:
     return replace(actor, reply_key=f"{actor.reply_key}\n{name}")
 
 
-def _in_order(members: list[_Member], command: c.ControlCommand) -> list[_Member]:
+def _in_result_order(members: list[_Target], command: c.ControlCommand) -> list[_Target]:
     """Return the runs in the order in which their results are reported.
 
     A cancel or pause keeps the caller's order. A resume or retry makes runs ready, so it goes oldest first, and workers
@@ -87,8 +88,8 @@ def _in_order(members: list[_Member], command: c.ControlCommand) -> list[_Member
     return members
 
 
-def _parents_first(members: list[_Member], reader: Reader) -> list[_Member]:
-    """Return the runs with `above` filled in, and each run moved right behind those of its ancestors that are listed.
+def _parents_first(members: list[_Target], reader: Reader) -> list[_Target]:
+    """Return the runs with `selected_ancestor_ids` filled in, each right behind its listed ancestors.
 
     A family then mostly shares a commit. Ancestors that are not listed are read too, because they may link a listed run
     to a listed grandparent.
@@ -104,8 +105,10 @@ def _parents_first(members: list[_Member], reader: Reader) -> list[_Member]:
     def selected_lineage(run_id: str | None) -> tuple[str, ...]:
         return () if run_id is None else selected_lineage(parent_by_id[run_id]) + (run_id,) * (run_id in index_by_id)
 
-    members = [member._replace(above=selected_lineage(member.run.parent_id)) for member in members]
-    return sorted(members, key=lambda member: [index_by_id[run_id] for run_id in (*member.above, member.run.id)])
+    members = [member._replace(selected_ancestor_ids=selected_lineage(member.run.parent_id)) for member in members]
+    return sorted(
+        members, key=lambda member: [index_by_id[run_id] for run_id in (*member.selected_ancestor_ids, member.run.id)]
+    )
 
 
 class BulkAction:
@@ -115,23 +118,25 @@ class BulkAction:
 
     Attributes:
         _batch: the runs whose operations are being committed.
-        _size: the most runs in a batch. It shrinks after a conflict, and doubles after each batch, up to a page.
+        _max_batch_size: the most runs in a batch. It shrinks after a conflict, and doubles after each batch, up to a
+            page.
         _transaction: the transaction in which the last operation was executed, to notice when a new one begins.
-        _reached: the index in `_batch` at which that transaction began; -1 before the batch's first transaction.
+        _transaction_start_index: the index in `_batch` at which that transaction began; -1 before the batch's first
+            transaction.
     """
 
     def __init__(self, worker: Worker, router: ChangeRouter, command: c.ControlCommand) -> None:
         self._worker, self._router, self._command = worker, router, command
         self._writer, self._clock = worker.writer, worker.clock
-        self._batch: list[_Member] = []
-        self._size = limits.PAGE_SIZE
+        self._batch: list[_Target] = []
+        self._max_batch_size = limits.PAGE_SIZE
         self._transaction: Transaction | None = None
-        self._reached = -1
+        self._transaction_start_index = -1
 
-    async def results(self, names: Sequence[str], find: Find) -> AsyncIterator[BulkResult]:
+    async def results(self, names: Sequence[str], find: RunFinder) -> AsyncIterator[BulkResult]:
         """Apply the command to the runs, and yield each run's result once it is durable.
 
-        The results of failed lookups come first, and the others follow in the order of `_in_order`.
+        The results of failed lookups come first, and the others follow in the order of `_in_result_order`.
 
         Args:
             names: the ids of the runs, which may be shortened.
@@ -139,7 +144,7 @@ class BulkAction:
         """
         readers = self._worker.readers
         actor = acting.get()
-        members: list[_Member] = []
+        members: list[_Target] = []
         for offset in range(0, len(names), limits.PAGE_SIZE):
             run_or_error_by_name = await readers.read(
                 partial(find_each, run_ids=names[offset : offset + limits.PAGE_SIZE], find=find)
@@ -148,9 +153,9 @@ class BulkAction:
                 if isinstance(run_or_error, OSProtocolError):
                     yield rejected(name, run_or_error)
                 else:
-                    members.append(_Member(name, run_or_error, _acting_on(name, actor)))
+                    members.append(_Target(name, run_or_error, _actor_for_run(name, actor)))
 
-        pending = _in_order(members, self._command)
+        pending = _in_result_order(members, self._command)
         unreported = deque(member.name for member in pending)
         cancels_children = isinstance(self._command, c.Cancel) and any(member.run.parent_id for member in pending)
         if cancels_children:
@@ -159,28 +164,28 @@ class BulkAction:
         # Runs may be committed in another order than they are reported, so a result waits for those before it.
         result_by_name: dict[str, BulkResult] = {}
         while pending:
-            result_by_name |= await self._act_on_batch(pending)
+            result_by_name |= await self._commit_next_batch(pending)
             while unreported and unreported[0] in result_by_name:
                 yield result_by_name[unreported.popleft()]
 
-    async def _act_on_batch(self, pending: list[_Member]) -> dict[str, BulkResult]:
+    async def _commit_next_batch(self, pending: list[_Target]) -> dict[str, BulkResult]:
         """Commit the next batch of pending runs, and return the results by name.
 
         Runs that have a result are removed from `pending`. Deferred runs stay at its front, for the next batch.
         """
-        self._batch = pending[: self._size]
-        self._reached = -1
+        self._batch = pending[: self._max_batch_size]
+        self._transaction_start_index = -1
         if isinstance(self._command, c.RetryRun):
-            event_totals = list(accumulate(member.run.length for member in self._batch))
+            event_totals = list(accumulate(member.run.chapter_length for member in self._batch))
             # A retry copies its run's journal, so limit the events in the batch, but always keep one run.
-            del self._batch[bisect_right(event_totals, _EVENTS_AT_ONCE, lo=1) :]
-        results = await asyncio.gather(*map(self._result_of, range(len(self._batch))))
+            del self._batch[bisect_right(event_totals, _MAX_EVENTS_PER_COMMIT, lo=1) :]
+        results = await asyncio.gather(*map(self._commit_one, range(len(self._batch))))
         deferred = [member for member, result in zip(self._batch, results, strict=True) if result is None]
         pending[: len(results)] = deferred
-        self._size = min(2 * self._size, limits.PAGE_SIZE)
+        self._max_batch_size = min(2 * self._max_batch_size, limits.PAGE_SIZE)
         return {result.run_id: result for result in filter(None, results)}
 
-    async def _result_of(self, index: int) -> BulkResult | None:
+    async def _commit_one(self, index: int) -> BulkResult | None:
         """Commit the command for one run of the batch, and return the run's result; None if the run is deferred.
 
         If a worker has to allow the cancel, this also waits a limited time for the verdict.
@@ -207,7 +212,7 @@ class BulkAction:
                 message = None if status.is_final else CANCELLING
         except OSProtocolError as error:
             if run.successor and isinstance(error, successors.REJECTIONS):
-                await successors.name_successor(self._worker.readers, error)
+                await successors.add_successor_note(self._worker.readers, error)
             return rejected(name, error)
         if isinstance(command, c.RetryRun):
             message = f"retried as run {new_id}"
@@ -221,25 +226,25 @@ class BulkAction:
         The first operation in each transaction prefetches the rows for the rest of the batch. A run beyond the current
         batch size is deferred, which returns None.
         """
-        if transaction is not self._transaction and not transaction.is_dry:
+        if transaction is not self._transaction and not transaction.is_dry_run:
             # A new transaction that begins no further into the batch than the last one is a retry after a conflict.
             # Shrink the batch, because a large one could lose to busy workers every time.
-            if index <= self._reached:
-                self._size = max(1, min(self._size, len(self._batch)) // 4)
+            if index <= self._transaction_start_index:
+                self._max_batch_size = max(1, min(self._max_batch_size, len(self._batch)) // 4)
             self._transaction = transaction
-            self._reached = index
-            self._prefetch(transaction, self._batch[index : self._size])
-        if index >= self._size:
+            self._transaction_start_index = index
+            self._prefetch(transaction, self._batch[index : self._max_batch_size])
+        if index >= self._max_batch_size:
             return None
         # Workers claim runs in the order in which they became ready, so let the time advance between the runs.
         transaction.now = max(transaction.now, self._clock.now())
         try:
             return self._decide(transaction, self._batch[index], new_id)
         except CorruptDatabaseError as damage:  # raising it would fail the whole batch
-            transaction.drop()
+            transaction.drop_staged()
             return rejected(self._batch[index].name, damage)
 
-    def _decide(self, transaction: Transaction, member: _Member, new_id: str) -> RunState | BulkResult | None:
+    def _decide(self, transaction: Transaction, member: _Target, new_id: str) -> RunState | BulkResult | None:
         """Apply the command to one run in the transaction. `new_id` is the id for the new run of a retry.
 
         Returns:
@@ -272,11 +277,11 @@ class BulkAction:
         retry_fork.retry_or_fork(transaction, run.key, new_run)
         return state
 
-    def _prefetch(self, transaction: Transaction, members: Sequence[_Member]) -> None:
+    def _prefetch(self, transaction: Transaction, members: Sequence[_Target]) -> None:
         """Load the rows that the operations of these runs will read, in a few round trips for all of them."""
         runs, replies_since = [member.run for member in members], transaction.replies_since
         keys = [(run.key,) for run in runs]
-        actors = (member.who for member in members if member.who)
+        actors = (member.actor for member in members if member.actor)
         transaction.prefetch("find_reply", ((actor.reply_key, replies_since) for actor in actors if actor.reply_key))
         transaction.preload(key for run in runs for key in (run.key, run.parent) if key is not None)
         if isinstance(self._command, c.RetryRun):
@@ -284,7 +289,7 @@ class BulkAction:
             transaction.prefetch("taken_by", keys)
             transaction.prefetch("requests_of_run", keys)
             # Also load the descendants, if there are any and not too many.
-            if len(runs) < len(family := transaction.prefetch("family", keys)) <= _EVENTS_AT_ONCE:
+            if len(runs) < len(family := transaction.prefetch("family", keys)) <= _MAX_EVENTS_PER_COMMIT:
                 transaction.preload(key for key, _, _ in family)
                 transaction.prefetch("requests_of_run", ((key,) for key, _, _ in family))
                 transaction.prefetch("load_run_by_id", ((run_id,) for _, run_id, _ in family))

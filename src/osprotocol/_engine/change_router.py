@@ -30,7 +30,7 @@ from osprotocol._store.transaction import Change
 from osprotocol.engine import Listener
 from osprotocol.protocol.run import RunStatus
 
-_LAST_CHANGE_S = 6.0
+_LAST_CHANGE_TIMEOUT_S = 6.0
 """The longest wait for a run's last change. It allows for the scan that finds a change whose notification was lost."""
 
 
@@ -48,10 +48,10 @@ class ChangeRouter(ChangeFilter):
         feed: delivers the commits of other processes.
         membership: the worker's registration; None unless this process executes runs.
         on_failover: functions to call when another PostgreSQL server has taken over, which may lack commits.
-        _outdated: the keys of the runs whose listeners have had no update since the last failover.
-        _served: caches the names of the queues and workflows that the worker serves.
-        _called_back: the same, but only with the workflows that have callbacks.
-        _statuses: caches the statuses for which a workflow of this process declares a callback.
+        _outdated_keys: the keys of the runs whose listeners have had no update since the last failover.
+        _served_names: caches the names of the queues and workflows that the worker serves.
+        _served_names_with_callbacks: the same, but only with the workflows that have callbacks.
+        _callback_statuses: caches the statuses for which a workflow of this process declares a callback.
     """
 
     def __init__(
@@ -65,11 +65,11 @@ class ChangeRouter(ChangeFilter):
         self._subscribers: dict[asyncio.Event, None] = {}
         # The values of the store's counters that were last seen. A difference means that there is news.
         self._deletions = self._external_commits = self._failovers = self._lossy_failovers = 0
-        self._outdated: set[int] = set()
+        self._outdated_keys: set[int] = set()
         self._is_reloading = self._is_closed = False
-        self._served = WorkflowCache(partial(self._names_served, with_callbacks=False))
-        self._called_back = WorkflowCache(partial(self._names_served, with_callbacks=True))
-        self._statuses = WorkflowCache(lambda workflows: statuses_with_calls(workflows.values()))
+        self._served_names = WorkflowCache(partial(self._names_served, with_callbacks=False))
+        self._served_names_with_callbacks = WorkflowCache(partial(self._names_served, with_callbacks=True))
+        self._callback_statuses = WorkflowCache(lambda workflows: statuses_with_calls(workflows.values()))
         self.on_failover: list[Callable[[], None]] = []
         self.listeners = Listeners()
         self.membership: Membership | None = None
@@ -106,7 +106,7 @@ class ChangeRouter(ChangeFilter):
         """
         if with_callbacks and not self._worker.callbacks.may_call:
             return ()
-        return (self._called_back if with_callbacks else self._served).get(self._worker.queues)
+        return (self._served_names_with_callbacks if with_callbacks else self._served_names).get(self._worker.queues)
 
     def _names_served(self, workflows: Workflows, *, with_callbacks: bool) -> frozenset[str] | None:
         """Compute the result of `workflows` from all workflows that this process defines."""
@@ -122,24 +122,24 @@ class ChangeRouter(ChangeFilter):
             self.listeners.add(key, listener)
         if not self._store.is_local and key not in self._store.owned:
             self._store.watch(key)
-        self.feed.ensure()
+        self.feed.ensure_active()
 
     def subscribe(self, event: asyncio.Event) -> Callable[[], None]:
         """Set `event` after every commit of any process. Return a function that unsubscribes."""
         self._subscribers[event] = None
-        self.feed.ensure()
+        self.feed.ensure_active()
         return lambda: self._subscribers.pop(event, None)
 
     async def wait_for_last_change(self, run_id: str) -> None:
         """Wait until the end of a run has been passed to the callbacks that were given at its start.
 
-        A read can show that the run has ended before its last change is distributed. After `_LAST_CHANGE_S`, this logs
-        a warning and returns.
+        A read can show that the run has ended before its last change is distributed. After `_LAST_CHANGE_TIMEOUT_S`,
+        this logs a warning and returns.
         """
         committed = asyncio.Event()
         unsubscribe = self.subscribe(committed)
         try:
-            async with asyncio.timeout(_LAST_CHANGE_S):
+            async with asyncio.timeout(_LAST_CHANGE_TIMEOUT_S):
                 while run_id in self._worker.callbacks.options_by_run and not self._is_closed:
                     await committed.wait()
                     committed.clear()
@@ -156,7 +156,7 @@ class ChangeRouter(ChangeFilter):
         for event in self._subscribers:
             event.set()
 
-    def watched_among(self, runs: set[int], is_served: bool = True) -> set[int]:
+    def filter_watched(self, runs: set[int], is_served: bool = True) -> set[int]:
         """Return those of the given run keys whose changes matter to this process.
 
         A key does not show whether its run has callbacks here, so all keys are returned if any run might. If
@@ -165,7 +165,11 @@ class ChangeRouter(ChangeFilter):
         callbacks = self._worker.callbacks
         if callbacks.may_call if is_served else callbacks.has_runs_with_functions:
             return runs
-        attempts, left_to_others, warm = self._worker.attempts, self._worker.left, self._worker.warm.copies
+        attempts, left_to_others, warm = (
+            self._worker.attempts,
+            self._worker.skipped_event_by_run,
+            self._worker.warm.copies,
+        )
         return {key for key in runs if key in self.listeners or key in attempts or key in left_to_others or key in warm}
 
     def watched_runs(self) -> WatchedRuns | None:
@@ -175,7 +179,7 @@ class ChangeRouter(ChangeFilter):
         return WatchedRuns(list(self.listeners), list(self._worker.callbacks.options_by_run))
 
     def statuses_with_callbacks(self) -> Collection[RunStatus]:
-        return self._statuses.get() if self._worker.callbacks.may_call else ()
+        return self._callback_statuses.get() if self._worker.callbacks.may_call else ()
 
     def distribute(self, changes: dict[int, Change]) -> None:
         """Pass committed changes, by run key, to everything here that depends on them.
@@ -185,8 +189,8 @@ class ChangeRouter(ChangeFilter):
         """
         if self._counters.failovers != self._failovers:
             self._on_failover()
-        if self._outdated and not self._is_reloading:
-            self._reload()
+        if self._outdated_keys and not self._is_reloading:
+            self._reload_outdated()
         if self._counters.deletions != self._deletions:
             self._deletions = self._counters.deletions
             self.notify_deleted()
@@ -195,33 +199,33 @@ class ChangeRouter(ChangeFilter):
             self.wake_subscribers()
             if self.membership is not None:
                 self.membership.on_notification()
-        self._pick_up_work()
+        self._dispatch_pending_work()
         if not changes:
             return
         self._worker.on_changes(changes)
         for key, change in changes.items():
-            if change.state.due_at is not None and self._worker.accepts:
-                self._timers.note(change.state.due_at)
-            if (change.state.expires_at or change.state.keep_us) and self._worker.accepts:
-                self._timers.note(change.state.timer_at)
-            if key in self._outdated:
-                self._rewind(key, change)
+            if change.state.due_at is not None and self._worker.accepts_runs:
+                self._timers.wake_by(change.state.due_at)
+            if (change.state.expires_at or change.state.keep_us) and self._worker.accepts_runs:
+                self._timers.wake_by(change.state.timer_at)
+            if key in self._outdated_keys:
+                self._notify_after_failover(key, change)
             elif key in self.listeners:
                 update = StoredUpdate(self._store.loop_reader, change.state, change.events)
-                self.listeners.tell(key, update, has_ended=change.state.ended_at is not None)
+                self.listeners.notify(key, update, has_ended=change.state.ended_at is not None)
         self.wake_subscribers()
         self._worker.callbacks.on_changes(changes)
 
-    def _rewind(self, key: int, change: Change) -> None:
+    def _notify_after_failover(self, key: int, change: Change) -> None:
         """Send a run's first update after a failover, which replaces any update with a higher event number."""
         update = StoredUpdate(self._store.loop_reader, change.state, change.events)
         update.may_rewind = True
-        self._outdated.discard(key)
-        self.listeners.tell(key, update, has_ended=change.state.ended_at is not None)
+        self._outdated_keys.discard(key)
+        self.listeners.notify(key, update, has_ended=change.state.ended_at is not None)
 
     def _on_failover(self) -> None:
         """Mark what this process knows of runs as outdated, because the new server may lack their last events."""
-        self._failovers, self._outdated = self._counters.failovers, set(self.listeners)
+        self._failovers, self._outdated_keys = self._counters.failovers, set(self.listeners)
         self._on_deleted()
         for callback in self.on_failover:
             callback()
@@ -229,12 +233,12 @@ class ChangeRouter(ChangeFilter):
             self._lossy_failovers = self._counters.lossy_failovers
             self.membership.start_over()  # the worker may own runs again that it has parked or completed
 
-    def _reload(self) -> None:
+    def _reload_outdated(self) -> None:
         """Read the outdated runs in the background, and send their current states to their listeners.
 
         The listeners of a run that no longer exists are ended. If the read fails, the next `distribute` tries again.
         """
-        keys, self._is_reloading = list(self._outdated), True
+        keys, self._is_reloading = list(self._outdated_keys), True
 
         def load(reader: Reader) -> dict[int, RunState | None]:
             reader.require_durable()
@@ -244,21 +248,21 @@ class ChangeRouter(ChangeFilter):
             self._is_reloading = False
             for key, state in (state_by_key or {}).items():
                 if state is None:
-                    self._outdated.discard(key)
+                    self._outdated_keys.discard(key)
                     self.listeners.end(key)
                 else:
-                    self._rewind(key, Change(state, []))
+                    self._notify_after_failover(key, Change(state, []))
 
         self._worker.readers.read_later(load, notify, needs=[("load_run", (key,)) for key in keys])
 
-    def _pick_up_work(self) -> None:
+    def _dispatch_pending_work(self) -> None:
         """Pass the timers and ready runs that the store has noticed on to the timer loop and the claimer."""
-        work = self._store.pending_work
+        work = self._store.work_hints
         if work.due_at is not None:
             due_at = work.take_due_at()
-            if self._worker.accepts:
-                self._timers.note(due_at)
-        if work.ready:
+            if self._worker.accepts_runs:
+                self._timers.wake_by(due_at)
+        if work.ready_count:
             runs, predicted = work.take_ready()
             self._worker.claimer.on_announced(runs, predicted)
 

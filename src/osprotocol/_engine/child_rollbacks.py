@@ -11,7 +11,7 @@ import logging
 from functools import partial
 
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._engine.views.snapshots import snapshot_in
+from osprotocol._engine.views.snapshots import read_snapshot
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.interface import Reader
 from osprotocol.protocol.run import RunStatus
@@ -59,4 +59,4 @@ async def _wait_for_end(engine: EmbeddedEngine, key: int) -> bool:
 
 def _snapshot_if_unfinished(key: int, reader: Reader) -> RunSnapshot | None:
     state = reader.load(key)
-    return None if state is None or state.is_final else snapshot_in(reader, state)
+    return None if state is None or state.is_final else read_snapshot(reader, state)

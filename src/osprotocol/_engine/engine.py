@@ -27,23 +27,23 @@ from osprotocol._engine.run_commands import commit_command
 from osprotocol._engine.runs import creations, overflow, retention, retry_fork, schedules, step_queues
 from osprotocol._engine.runs.request_files import read_file
 from osprotocol._engine.runs.spans import RunSpans
-from osprotocol._engine.runs.start import accept, accept_many, accept_within
+from osprotocol._engine.runs.start import accept, accept_in_caller_transaction, accept_many
 from osprotocol._engine.views import events as listing
 from osprotocol._engine.views import failures as endings
 from osprotocol._engine.views import schedules as schedule_views
-from osprotocol._engine.views.large_values import read_parts
+from osprotocol._engine.views.large_values import read_chunks
 from osprotocol._engine.views.lists import RequestPage, RunPage
-from osprotocol._engine.views.lookup import Find, find_key, find_request, find_run
+from osprotocol._engine.views.lookup import RunFinder, find_key, find_request, find_run
 from osprotocol._engine.views.parts import PartsReader, RunFollower
 from osprotocol._engine.views.queues import read_queues
-from osprotocol._engine.views.snapshots import StoredUpdate, whole_update, wire_request, with_whole_value
-from osprotocol._engine.views.statistics import count
+from osprotocol._engine.views.snapshots import StoredUpdate, read_update, wire_request, with_whole_value
+from osprotocol._engine.views.statistics import read_statistics
 from osprotocol._engine.views.steps import read_steps
 from osprotocol._engine.views.stream import StreamReader, as_items, item_of
 from osprotocol._engine.views.workers import worker_info
 from osprotocol._engine.worker.alerts import AlertReporter
 from osprotocol._engine.worker.callbacks import reject_functions
-from osprotocol._engine.worker.garbage import GarbageCollections
+from osprotocol._engine.worker.garbage import GcThresholdTuner
 from osprotocol._engine.worker.lifespans import Lifespans
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.membership import Membership, evict, reap_dead
@@ -104,9 +104,9 @@ from osprotocol.protocol.statistics import Statistics
 from osprotocol.workflow import Workflow, find_workflow, known_workflows
 
 T = TypeVar("T")
-_EVENTS_AT_ONCE = 500
-_CACHED_KEYS = 1_000
-_STARTS_AT_ONCE = 250
+_EVENTS_PER_READ = 500
+_MAX_CACHED_KEYS = 1_000
+_STARTS_PER_COMMIT = 250
 
 
 class EmbeddedEngine:
@@ -178,7 +178,7 @@ class EmbeddedEngine:
         self.callbacks = self.worker.callbacks
         self.timers = DueTimers(self.worker, lambda: self.router.notify_deleted())
         self.notices = Alerts()
-        self._collections = GarbageCollections()
+        self._garbage_collections = GcThresholdTuner()
         self.reporter = AlertReporter(self.worker, self.notices)
         self._spans = RunSpans(self.clock, self.writer.errors)
         self._membership: Membership | None = None
@@ -204,24 +204,24 @@ class EmbeddedEngine:
         self.store.before_commit = partial(self._before_commit, admit)
         if worker:
             await self.lifespans.enter()
-            self.shutdown.own_programs()
+            self.shutdown.track_subprocesses()
             if process_exit.is_ours:  # elsewhere, the program may still configure its databases
                 from osprotocol._runtime.operations.steps.transactional import check_declared_transactions
 
                 check_declared_transactions()
-            self._stop_monitoring = self._backend.monitor(self.worker, log_level)
+            self._stop_monitoring = self._backend.start_monitoring(self.worker, log_level)
             self._membership = Membership(self.worker, self._on_membership_check)
             self.router.membership = self._membership
             self.store.follow()
             # Sweep after each join and new workflow: nothing announces runs that came due or were parked meanwhile.
             self.worker.on_joined = self.timers.sweep
-            self.router.on_failover.append(lambda: self.worker.step_limits.restate_slots(self.worker.key))
+            self.router.on_failover.append(lambda: self.worker.step_limits.resync_slots(self.worker.key))
             await self._membership.join()
         else:
-            self.notices.on_pending = self.router.feed.hurry
+            self.notices.on_pending = self.router.feed.resume_signals
             with contextlib.suppress(OSProtocolError):  # a client that only reads may lack write access
                 await reap_dead(self.store, self.writer, None)
-        self.router.feed.ensure()
+        self.router.feed.ensure_active()
 
     def _before_commit(self, admit: Callable[[Transaction], None], transaction: Transaction) -> None:
         """Add the engine's own writes to a transaction. `admit` admits queued runs, and in a worker claims them."""
@@ -238,7 +238,7 @@ class EmbeddedEngine:
         """Pass a finished commit to the engine's parts, and then begin executing the runs that it has claimed."""
         if API in sys.modules:
             self._spans.on_commit(batch.changes)
-        for state in batch.doubtful:
+        for state in batch.claims_in_doubt:
             self.worker.release_claim(state)
         self.worker.claimer.on_commit(batch)
         self.worker.parent_clocks.on_commit(batch.changes)
@@ -247,9 +247,9 @@ class EmbeddedEngine:
         self.router.distribute(batch.changes)
         self.reporter.on_changes(batch.changes, self.worker.errors_by_run)
         if process_exit.is_ours:
-            self._collections.on_commit(len(batch.claimed))
+            self._garbage_collections.on_commit(len(batch.claimed))
         if batch.claimed:
-            self.worker.begin(batch.claimed)
+            self.worker.start_attempts(batch.claimed)
 
     async def find(self, run_id: str) -> RunState:
         """Return the run with that id, which may be shortened."""
@@ -270,7 +270,7 @@ class EmbeddedEngine:
         if state.idempotency_key is not None and not self.store.is_local:
             return state  # its id can recur after a prune, which a store that follows no commits does not notice
         self._key_by_id[state.id] = state.key
-        if len(self._key_by_id) > _CACHED_KEYS:
+        if len(self._key_by_id) > _MAX_CACHED_KEYS:
             del self._key_by_id[next(iter(self._key_by_id))]
         return state
 
@@ -341,7 +341,9 @@ class EmbeddedEngine:
             subject = f"input of workflow {workflow.name!r} in your own transaction"
             raise LimitExceededError(subject, len(data), "PAYLOAD_BYTES", limits.PAYLOAD_BYTES)
         start = start._replace(input=data.decode())  # inline, because one statement must store the whole run
-        return await accept_within(self.store, self.readers, self.writer, workflow, start, options, self.clock.now())
+        return await accept_in_caller_transaction(
+            self.store, self.readers, self.writer, workflow, start, options, self.clock.now()
+        )
 
     def _store_start(
         self,
@@ -352,9 +354,9 @@ class EmbeddedEngine:
         transaction: Transaction,
     ) -> tuple[RunState, bool]:
         """Store a run, claimed here if possible. Return it, and False if the start joined an existing run."""
-        claim_for = None if transaction.is_dry else self.worker.claimer.claim_for_new_run
+        claim_for = None if transaction.is_dry_run else self.worker.claimer.claim_for_new_run
         state, is_new = accept(transaction, workflow, start, options, actor, claim_for=claim_for)
-        if is_new and not transaction.is_dry:  # before the commit, because the first callback follows it
+        if is_new and not transaction.is_dry_run:  # before the commit, because the first callback follows it
             self.callbacks.remember_options(state.id, options)
         return state, is_new
 
@@ -379,8 +381,8 @@ class EmbeddedEngine:
         if self._membership is not None:
             self._membership.before_start(workflow.name)
         actor, key, ids = acting.get(), options and options.idempotency_key, []
-        for offset in range(0, len(inputs), _STARTS_AT_ONCE):
-            batch, by = inputs[offset : offset + _STARTS_AT_ONCE], None if actor is None else actor.person
+        for offset in range(0, len(inputs), _STARTS_PER_COMMIT):
+            batch, by = inputs[offset : offset + _STARTS_PER_COMMIT], None if actor is None else actor.person
             starts = [self.worker.starts.build(workflow, data, options, by, self.person) for data in batch]
             if key is not None:
                 starts = [
@@ -424,7 +426,7 @@ class EmbeddedEngine:
         return StoredUpdate(self.store.loop_reader, state, reply=True if reply is None else reply)
 
     def steer(
-        self, run_ids: Sequence[str], command: c.ControlCommand, find: Find = find_run
+        self, run_ids: Sequence[str], command: c.ControlCommand, find: RunFinder = find_run
     ) -> AsyncIterator[BulkResult]:
         self._check_open()
         return BulkAction(self.worker, self.router, command).results(run_ids, find)
@@ -446,16 +448,20 @@ class EmbeddedEngine:
 
     async def set_schedule(self, schedule: NewSchedule, by: str | None) -> ScheduleInfo:
         creations.report(self.writer, "schedule", schedule.name)
-        return await self._schedule(partial(schedules.put, new=schedules.new_schedule(schedule, self.clock.now())), by)
+        return await self._update_schedule(
+            partial(schedules.put, new=schedules.new_schedule(schedule, self.clock.now())), by
+        )
 
     async def change_schedule(self, name: str, action: ScheduleAction, by: str | None) -> ScheduleInfo:
-        return await self._schedule(partial(schedules.change, name=name, action=action), by)
+        return await self._update_schedule(partial(schedules.change, name=name, action=action), by)
 
-    async def _schedule(self, act: Callable[..., Schedule], by: str | None) -> ScheduleInfo:
+    async def _update_schedule(self, act: Callable[..., Schedule], by: str | None) -> ScheduleInfo:
         saved = await self._write_schedule(act, by)
         if self._membership is not None:
-            self.timers.note(saved.next_at)
-        return await self.readers.read_small(partial(schedule_views.info_of, schedule=saved, now=self.clock.now()), ())
+            self.timers.wake_by(saved.next_at)
+        return await self.readers.read_small(
+            partial(schedule_views.schedule_info, schedule=saved, now=self.clock.now()), ()
+        )
 
     async def backfill(self, name: str, start: datetime, end: datetime, by: str | None) -> list[str]:
         return await self._write_schedule(
@@ -474,7 +480,7 @@ class EmbeddedEngine:
 
     async def _on_membership_check(self, is_oldest: bool) -> None:
         await self.reporter.check(is_oldest=is_oldest)
-        self._note_schedules()
+        self._set_schedule_timer()
 
     def catch_up(self, *, has_new_workflows: bool = False) -> None:
         """Do at once what normally waits for real time. This is for tests, whose engines share a virtual clock."""
@@ -484,13 +490,13 @@ class EmbeddedEngine:
         if self._membership is not None:
             if has_new_workflows:
                 self._membership._publish_workflows()
-            self._note_schedules()
-            if self.worker.claimer._share.costs:
+            self._set_schedule_timer()
+            if self.worker.claimer._fair_share.costs:
                 self.worker.claimer.on_peers_changed([])  # or it would leave runs to other workers for a while
 
-    def _note_schedules(self) -> None:
+    def _set_schedule_timer(self) -> None:
         if self.store.path is not None:  # SQLite does not signal the schedules that other processes create
-            self.timers.note(schedules.next_due(self.store.loop_reader.rows, self.clock.now()))
+            self.timers.wake_by(schedules.next_due(self.store.loop_reader.rows, self.clock.now()))
 
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
         await self._yield_to_loop()
@@ -514,22 +520,22 @@ class EmbeddedEngine:
 
     def _read_update(self, run_id: str, reader: Reader) -> StoredUpdate:
         """Read a run as an update that stays usable after `reader` has returned to its pool."""
-        update = whole_update(reader, find_run(reader, run_id))
+        update = read_update(reader, find_run(reader, run_id))
         if update.status.is_final:
             reader.require_durable()
         if reader is not self.store.loop_reader:
-            update.keep(self.store.loop_reader)
+            update.switch_reader(self.store.loop_reader)
         return update
 
     async def list_runs(self, filter: Filter, limit: int, cursor: str | None) -> Page[RunSnapshot]:
-        return await self._fill(
+        return await self._read_page(
             RunPage(filter._bounded(to_datetime(self.clock.now())), limit, cursor, self.store.dialect)
         )
 
     async def requests(self, filter: RequestFilter, limit: int, cursor: str | None) -> Page[Request]:
-        return await self._fill(RequestPage(filter, limit, cursor, self.clock.now()))
+        return await self._read_page(RequestPage(filter, limit, cursor, self.clock.now()))
 
-    async def _fill(self, page: RunPage | RequestPage) -> Page[Any]:
+    async def _read_page(self, page: RunPage | RequestPage) -> Page[Any]:
         self._check_open()
         while not await self.readers.read(page.read, page.needs if isinstance(page, RequestPage) else None):
             pass
@@ -552,9 +558,9 @@ class EmbeddedEngine:
     async def steps(self, run_id: str) -> list[StepRecord]:
         run = await self.find(run_id)
         steps = await self.readers.read(lambda reader: read_steps(reader, run))
-        for step in self.worker.running.of(run.key):  # the journal may not have them yet
+        for step in self.worker.running.of_run(run.key):  # the journal may not have them yet
             steps.add_running(step.facts)
-        return steps.listed()
+        return steps.to_list()
 
     async def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
         key = None if run_id is None else (await self.find(run_id)).key
@@ -564,10 +570,10 @@ class EmbeddedEngine:
         try:
             while True:
                 committed.clear()
-                events = await self.readers.read_small(partial(cursor.read, limit=_EVENTS_AT_ONCE), needs=())
+                events = await self.readers.read_small(partial(cursor.read, limit=_EVENTS_PER_READ), needs=())
                 for event in events:
                     yield event
-                if len(events) == _EVENTS_AT_ONCE:
+                if len(events) == _EVENTS_PER_READ:
                     await asyncio.sleep(0)  # or reading a long history would block the event loop
                 if key is not None and not events:
                     state = await self.readers.read_small(lambda reader: reader.load(key), needs=())
@@ -612,7 +618,7 @@ class EmbeddedEngine:
 
     def follow(self, follower: RunFollower[T]) -> AsyncGenerator[list[T]]:
         """Yield what a follower reads, until its run ends."""
-        self.router.feed.ensure()
+        self.router.feed.ensure_active()
         listen = self.router.listeners.add
         return follower.follow(self.store, self.readers, self.worker.running.parts, listen, self._check_open)
 
@@ -622,7 +628,7 @@ class EmbeddedEngine:
         return await self.readers.read(lambda reader: with_whole_value(reader, holder), needs=())
 
     async def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:
-        async for part in read_parts(self.readers, await self.find(run_id), digest):
+        async for part in read_chunks(self.readers, await self.find(run_id), digest):
             yield part
 
     async def read_file(self, request_id: str, digest: str) -> bytes:
@@ -631,7 +637,7 @@ class EmbeddedEngine:
     async def settled(self, run_id: str) -> None:
         if run_id in self.callbacks.options_by_run:
             await self.router.wait_for_last_change(run_id)
-        await self.callbacks.settled(run_id)
+        await self.callbacks.wait_until_called(run_id)
 
     # -------------------------------------------------------------- maintenance
 
@@ -678,13 +684,13 @@ class EmbeddedEngine:
 
     async def statistics(self) -> Statistics:
         self._check_open()
-        return await self.readers.read(partial(count, now=self.clock.now()))
+        return await self.readers.read(partial(read_statistics, now=self.clock.now()))
 
     async def failures(self, filter: Filter, columns: int) -> Failures:
-        return await self._aggregate(endings.failures, filter, columns)
+        return await self._aggregate(endings.read_failures, filter, columns)
 
     async def histogram(self, filter: Filter, columns: int) -> Histogram:
-        return await self._aggregate(endings.histogram, filter, columns)
+        return await self._aggregate(endings.read_histogram, filter, columns)
 
     async def _aggregate(self, aggregate: Callable[..., T], filter: Filter, columns: int) -> T:
         self._check_open()
@@ -694,7 +700,7 @@ class EmbeddedEngine:
     async def problems(self) -> list[str]:
         self._check_open()
         try:
-            await self.writer.execute(retention.touch, force_sync=True)  # synced, like a start
+            await self.writer.execute(retention.check_writable, force_sync=True)  # synced, like a start
         except StoreError as error:
             return [str(error)]
         return []
@@ -730,7 +736,7 @@ class EmbeddedEngine:
             self._membership.stop_checks()
         await self.shutdown.finish()
         self.router.feed.stop()
-        await self.callbacks.close(self.shutdown.left_s)
+        await self.callbacks.close(self.shutdown.remaining_s)
         self.notices.close()
         self.run_logs.flush()
         if self._membership is not None and not self.shutdown.keeps_runs:

@@ -15,29 +15,29 @@ from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.engine import Listener, Update
 
 
-class _Watching(weakref.ref[Any]):
+class _Registration(weakref.ref[Any]):
     """One listener's registration: a weak reference to the listener's object, with the function to call on it.
 
     Attributes:
-        by_run: the registry's table, from which `stop` removes this registration.
+        registrations_by_key: the registry's table, from which `stop` removes this registration.
         function: the listener's method, unbound so that it does not keep the object alive.
         has_ended: whether the last update showed that the run has ended.
         key: the run's key.
     """
 
-    __slots__ = ("by_run", "function", "has_ended", "key")
-    by_run: dict[int, list[_Watching]]
+    __slots__ = ("function", "has_ended", "key", "registrations_by_key")
+    registrations_by_key: dict[int, list[_Registration]]
     function: Callable[[Any, Update | None], None]
     has_ended: bool
     key: int
 
     def stop(self) -> None:
         """Unregister the listener, if it is still registered. This is also called when its object is freed."""
-        registrations = self.by_run.get(self.key, [])
+        registrations = self.registrations_by_key.get(self.key, [])
         if self in registrations:
             registrations.remove(self)
             if not registrations:
-                del self.by_run[self.key]
+                del self.registrations_by_key[self.key]
 
     # Weak references to the same object compare equal, but each registration must be removed on its own.
     __eq__ = object.__eq__
@@ -48,24 +48,24 @@ class Listeners:
     """The listeners of each run, by the run's key. Iteration and ``in`` apply to the keys that have listeners."""
 
     def __init__(self) -> None:
-        self._by_run: dict[int, list[_Watching]] = {}
+        self._registrations_by_key: dict[int, list[_Registration]] = {}
         self._errors = ErrorLog()
 
     def __bool__(self) -> bool:
-        return bool(self._by_run)
+        return bool(self._registrations_by_key)
 
     def __iter__(self) -> Iterator[int]:
-        return iter(list(self._by_run))
+        return iter(list(self._registrations_by_key))
 
     def __contains__(self, key: int) -> bool:
-        return key in self._by_run
+        return key in self._registrations_by_key
 
     def has_unfinished(self) -> bool:
         """Return whether any listener's run is not known to have ended. Any thread may call this."""
         # Iterate over a copy, because the event loop may change the table meanwhile.
         return not all(
             registration.has_ended
-            for registrations in reversed([*self._by_run.values()])
+            for registrations in reversed([*self._registrations_by_key.values()])
             for registration in registrations
         )
 
@@ -75,18 +75,22 @@ class Listeners:
         The listener must be a bound method. It is unregistered automatically when its object is freed.
         """
         method: Any = listener
-        registration = _Watching(method.__self__, _Watching.stop)
-        registration.by_run, registration.key, registration.function = self._by_run, key, method.__func__
+        registration = _Registration(method.__self__, _Registration.stop)
+        registration.registrations_by_key, registration.key, registration.function = (
+            self._registrations_by_key,
+            key,
+            method.__func__,
+        )
         registration.has_ended = False
-        self._by_run.setdefault(key, []).append(registration)
+        self._registrations_by_key.setdefault(key, []).append(registration)
         return registration.stop
 
-    def tell(self, key: int, update: Update | None, *, has_ended: bool = False) -> None:
+    def notify(self, key: int, update: Update | None, *, has_ended: bool = False) -> None:
         """Call the listeners of a run with an update, or with None to say that no more updates will come.
 
         `has_ended` says whether the run has ended, for `has_unfinished`. An error in a listener is logged, not raised.
         """
-        for registration in list(self._by_run.get(key, ())):
+        for registration in list(self._registrations_by_key.get(key, ())):
             registration.has_ended = has_ended
             try:
                 if (instance := registration()) is not None:
@@ -96,5 +100,5 @@ class Listeners:
 
     def end(self, key: int) -> None:
         """Call the listeners of a run with None and remove them, because the run was deleted or the engine closed."""
-        self.tell(key, None)
-        self._by_run.pop(key, None)
+        self.notify(key, None)
+        self._registrations_by_key.pop(key, None)

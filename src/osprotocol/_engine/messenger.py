@@ -39,38 +39,38 @@ from osprotocol.engine import Acting, Message, Update, acting
 from osprotocol.errors import CallError, RunNotFoundError
 
 T = TypeVar("T")
-_SENT_PER_CLEANUP = 50
+_MESSAGES_PER_CLEANUP = 50
 """A commit deletes one batch of old messages for each group of up to this many messages that it sends."""
 
 
-class _Sent(NamedTuple, Generic[T]):
+class _SendOutcome(NamedTuple, Generic[T]):
     """The outcome of storing one message, which `_after_sending` completes.
 
     Attributes:
         result: what is returned to the sender.
-        to_wake: the keys of the runs that may need newer code to read the message.
+        keys_to_wake: the keys of the runs that may need newer code to read the message.
     """
 
     result: T
-    to_wake: list[int]
+    keys_to_wake: list[int]
 
 
-class _Waiter:
+class _CallWaiter:
     """A run's listener that wakes one caller when the caller's call may be over.
 
     Many callers can wait for one run, and a woken caller may read the database. So most updates must not wake it.
 
     Attributes:
         wakeup: set when the caller should check its call.
-        number: the number of the call's message; None until it is sent, or if the run had already ended.
-        seen: the number of the run's last event that was checked for an answer.
+        message_number: the number of the call's message; None until it is sent, or if the run had already ended.
+        last_seen_event: the number of the run's last event that was checked for an answer.
         answer: the stored answer, if an update contained it. That saves the caller a read.
     """
 
     def __init__(self) -> None:
         self.wakeup = asyncio.Event()
-        self.number: int | None = None
-        self.seen = 0
+        self.message_number: int | None = None
+        self.last_seen_event = 0
         self.answer: str | None = None
 
     def on_update(self, update: Update | None) -> None:
@@ -79,13 +79,13 @@ class _Waiter:
             self.wakeup.set()
             return
         answers = (record.value for record in update.records if record.type == ANSWERED and record.value)
-        own_answer = next((text for text in answers if is_answer_to(text, self.number)), None)
+        own_answer = next((text for text in answers if is_answer_to(text, self.message_number)), None)
         if own_answer is not None and decode(own_answer)["outcome"] != "withdrawn":
             self.answer = str(own_answer)
         # If events are missing between the last one seen and this update's first, the answer may be among them.
-        if own_answer is not None or update.event - len(update.records) > self.seen:
+        if own_answer is not None or update.event - len(update.records) > self.last_seen_event:
             self.wakeup.set()
-        self.seen = max(self.seen, update.event)
+        self.last_seen_event = max(self.last_seen_event, update.event)
 
 
 @dataclass
@@ -108,21 +108,21 @@ class Messenger:
         `key` is the key of the one run to send it to. If it is None, the message goes to all runs that wait for it.
         """
 
-        def send(transaction: Transaction, outgoing: Message, by: str, actor: Acting | None) -> _Sent[int]:
+        def send(transaction: Transaction, outgoing: Message, by: str, actor: Acting | None) -> _SendOutcome[int]:
             if key is None:
                 addressed_keys = transaction.keys(
                     "runs_of_key", encode(outgoing.key), topic_of(outgoing.name, outgoing.key)
                 )
-                return _Sent(messages.send(transaction, outgoing, by, actor), addressed_keys)
+                return _SendOutcome(messages.send(transaction, outgoing, by, actor), addressed_keys)
             waiting_count = messages.send_to(transaction, key, outgoing, by, actor)
-            return _Sent(waiting_count, [] if waiting_count else [key])
+            return _SendOutcome(waiting_count, [] if waiting_count else [key])
 
         return await self._commit(message, send)
 
     async def _commit(
-        self, message: Message, send: Callable[[Transaction, Message, str, Acting | None], _Sent[T]]
+        self, message: Message, send: Callable[[Transaction, Message, str, Acting | None], _SendOutcome[T]]
     ) -> T:
-        """Commit a message, and return the result that `send` has put into its `_Sent`.
+        """Commit a message, and return the result that `send` has put into its `_SendOutcome`.
 
         `send` stores the message. It is called with the transaction, the message, the sender's name and the actor, and
         may be called more than once.
@@ -142,7 +142,7 @@ class Messenger:
         result, is_watermark_stale = cast(tuple[T, bool], outcome)
         if is_watermark_stale:
             with ErrorLog().guard("cannot delete old messages"):  # the message is sent, so do not raise
-                await message_scope.renew(self.readers, self.writer, self.clock.now())
+                await message_scope.renew_watermark(self.readers, self.writer, self.clock.now())
         return result
 
     async def call(self, key: int, run_id: str, call: Message, timeout_s: float | None) -> bytes:
@@ -153,7 +153,7 @@ class Messenger:
         Raises:
             CallError: the run rejected the call or its value, the run ended, or the time ran out.
         """
-        waiter = _Waiter()
+        waiter = _CallWaiter()
         # Listen before sending, so that no answer is missed.
         stop_listening = self.router.listeners.add(key, waiter.on_update)
         self.router.watch(key, None)
@@ -161,19 +161,21 @@ class Messenger:
         try:
             answer = None
             while answer is None:
-                answer = await self._try(key, run_id, call, waiter, deadline)
+                answer = await self._send_and_wait(key, run_id, call, waiter, deadline)
         finally:
             stop_listening()
         outcome, large_value = decode(answer)["outcome"], large_value_in(answer)
         if large_value is None:
             value_json = str(value_in(answer, "value")).encode()
         else:
-            value_json = await self.readers.read(lambda reader: reader.value(large_value.digest), ())
+            value_json = await self.readers.read(lambda reader: reader.large_value(large_value.digest), ())
         if outcome != "replied":
             raise CallError(run_id, call.name, outcome, decode(value_json), outcome != "invalid")
         return value_json
 
-    async def _try(self, key: int, run_id: str, call: Message, waiter: _Waiter, deadline: float | None) -> str | None:
+    async def _send_and_wait(
+        self, key: int, run_id: str, call: Message, waiter: _CallWaiter, deadline: float | None
+    ) -> str | None:
         """Send a call once, and wait for its stored answer. `deadline` is a time on the event loop's clock.
 
         Returns:
@@ -186,20 +188,20 @@ class Messenger:
 
         def send(
             transaction: Transaction, message: Message, by: str, who: Acting | None
-        ) -> _Sent[tuple[RunState, bool]]:
+        ) -> _SendOutcome[tuple[RunState, bool]]:
             state = transaction.state_if_any(key)
             if state is None:
                 raise RunNotFoundError(run_id)
-            waiter.seen, waiter.answer = state.event, None
-            waiter.number, is_new = messages.send_call(transaction, state, message, by, who)
-            return _Sent((state, is_new), [key] if state.owner is None else [])
+            waiter.last_seen_event, waiter.answer = state.event, None
+            waiter.message_number, is_new = messages.send_call(transaction, state, message, by, who)
+            return _SendOutcome((state, is_new), [key] if state.owner is None else [])
 
         failovers_before = self.store.counters.failovers
         # A repeated call may have been answered already, so only a new one waits before the first read.
         (state, must_wait), was_read = await self._commit(call, send), False
-        number = waiter.number
+        number = waiter.message_number
         if key not in self.store.owned:
-            self.router.feed.hurry()
+            self.router.feed.resume_signals()
         while number is not None:
             if must_wait:
                 with suppress(TimeoutError):
@@ -213,7 +215,7 @@ class Messenger:
             # Clear before the read, so that an update during the read is not lost.
             waiter.wakeup.clear()
             self.check_open()
-            answer_or_state = await self.readers.read_small(partial(_read, state, call, number), ())
+            answer_or_state = await self.readers.read_small(partial(_read_answer_or_state, state, call, number), ())
             if not isinstance(answer_or_state, RunState):
                 return answer_or_state
             state, must_wait = answer_or_state, True
@@ -231,19 +233,19 @@ class Messenger:
         raise CallError(run_id, call.name, "timeout", f"timed out while the run is {state.status.value}", was_read)
 
 
-def _after_sending(transaction: Transaction, sent: list[_Sent[T]]) -> list[tuple[T, bool]]:
+def _after_sending(transaction: Transaction, sent: list[_SendOutcome[T]]) -> list[tuple[T, bool]]:
     """Wake the runs that need newer code and delete old messages, once for all messages in a commit.
 
     Returns:
-        For each message, its result and whether its sender must call `message_scope.renew`. That recomputes the
-        watermark below which messages may be deleted, and at most the first sender is asked to.
+        For each message, its result and whether its sender must call `message_scope.renew_watermark`. That recomputes
+        the watermark below which messages may be deleted, and at most the first sender is asked to.
     """
-    new_code.wake(transaction, dict.fromkeys(key for message in sent for key in message.to_wake))
-    outcomes = [message_scope.forget_old(transaction) for _ in sent[::_SENT_PER_CLEANUP]]
+    new_code.wake_for_messages(transaction, dict.fromkeys(key for message in sent for key in message.keys_to_wake))
+    outcomes = [message_scope.delete_old_messages(transaction) for _ in sent[::_MESSAGES_PER_CLEANUP]]
     return [(message.result, index == 0 and "stale" in outcomes) for index, message in enumerate(sent)]
 
 
-def _read(run: RunState, call: Message, number: int, reader: Reader) -> str | RunState | None:
+def _read_answer_or_state(run: RunState, call: Message, number: int, reader: Reader) -> str | RunState | None:
     """Return the stored answer to a call, or the run's current state if the call is still unanswered.
 
     Return None if the run no longer exists, or the call is no longer stored under `number`.

@@ -16,12 +16,12 @@ from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.votes import check_person
 from osprotocol._store.interface import Reader
-from osprotocol._store.pauses import CONFIRMED, store_pause
+from osprotocol._store.pauses import CONFIRMED_PAUSES_KEY, store_pause
 from osprotocol._values.json import decode_or
 from osprotocol.engine import acting
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 
-_POLLS_S = (0.005, 0.01, 0.02, 0.05, *[0.1] * 30)
+_POLL_DELAYS_S = (0.005, 0.01, 0.02, 0.05, *[0.1] * 30)
 """The delays between reads of the workers' confirmations.
 
 They add up to two heartbeats, because a worker behind a connection pooler notices a pause only with its heartbeat.
@@ -58,7 +58,8 @@ async def set_paused(
         unconfirmed_warnings = [
             f"worker {worker_name(reader, peer)} has not confirmed this pause yet; see 'osp workers'"
             for peer in peers
-            if peer.format > FIRST_FORMAT and decode_or(peer.accepts or "{}", dict, {}).get(CONFIRMED) != version
+            if peer.format > FIRST_FORMAT
+            and decode_or(peer.accepts or "{}", dict, {}).get(CONFIRMED_PAUSES_KEY) != version
         ]
         no_worker_warnings = (
             [] if peers else [f"no running worker has {kind} {name!r}; check the name with 'osp queues'"]
@@ -67,7 +68,7 @@ async def set_paused(
             update={"warnings": (*info.warnings, *unconfirmed_warnings, *no_worker_warnings)}
         ), not unconfirmed_warnings
 
-    delays_s = iter(_POLLS_S)
+    delays_s = iter(_POLL_DELAYS_S)
     while True:
         info, is_confirmed = await worker.readers.read_small(read_confirmations)
         if is_confirmed or (delay_s := next(delays_s, None)) is None:

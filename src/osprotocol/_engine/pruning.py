@@ -26,14 +26,14 @@ from osprotocol._values.json import decode_or, encode
 from osprotocol.engine import Filter, acting
 from osprotocol.protocol._pruning import KeptReason, Remaining
 
-_AT_ONCE = 100
+_BATCH_SIZE = 100
 """The most runs, not counting their children, that one commit deletes."""
-_NAMED = 20
+_MAX_LISTED_IDS = 20
 """The most run ids that the report lists for one reason.
 
 In a prune by label, the limit does not apply to the reasons "needed", "webhook" and "started".
 """
-_MESSAGES: dict[KeptReason, str] = {
+_MESSAGE_BY_REASON: dict[KeptReason, str] = {
     "unfinished": "not ended; cancel, then prune again",
     "newer": "ended after the given time",
     "child": (
@@ -67,10 +67,10 @@ class Prune:
     """
 
     def __init__(self, worker: Worker, before: datetime, only: Filter) -> None:
-        self._worker, self._only, self._before = worker, only, before
+        self._worker, self._filter, self._before = worker, only, before
         actor = acting.get()
         # An idempotency key allows one change only, and a prune is several independent commits.
-        self._who = actor and replace(actor, reply_key=None)
+        self._actor = actor and replace(actor, reply_key=None)
         self._reason_by_key: dict[int, KeptReason] = {}
         self.removed = 0
 
@@ -82,31 +82,33 @@ class Prune:
             finds_started: look for the runs that the matching runs have started, so that `remaining` reports them.
             started: also delete those started runs, by the same rules. It needs `finds_started`.
         """
-        worker, run_filter, after = self._worker, replace(self._only, ended_before=self._before), 0
+        worker, run_filter, after = self._worker, replace(self._filter, ended_before=self._before), 0
         readers, writer = worker.readers, worker.writer
         last_key = await readers.read(partial(last_prunable_key, filter=run_filter))
         find_batch = partial(
-            prunable_keys, filter=run_filter, dialect=worker.store.dialect, last=last_key, limit=_AT_ONCE
+            prunable_keys, filter=run_filter, dialect=worker.store.dialect, last=last_key, limit=_BATCH_SIZE
         )
         while keys := await readers.read(partial(find_batch, after=after, spares_kept=spares_kept)):
             after = keys[-1]
-            old_started_keys = await readers.read(partial(self._note_started, keys=keys)) if finds_started else []
+            old_started_keys = await readers.read(partial(self._find_started_runs, keys=keys)) if finds_started else []
             # Delete started runs before their starters: after an interruption, they can only be found through those.
             keys = [*dict.fromkeys([*reversed(old_started_keys), *keys])] if started else keys
-            for offset in range(0, len(keys), _AT_ONCE):
+            for offset in range(0, len(keys), _BATCH_SIZE):
                 prune_batch = partial(
-                    retention.prune, keys=keys[offset : offset + _AT_ONCE], before=from_datetime(self._before)
+                    retention.prune, keys=keys[offset : offset + _BATCH_SIZE], before=from_datetime(self._before)
                 )
-                removed, kept_reason_by_key = await writer.execute(partial(prune_batch, who=self._who), force_sync=True)
+                removed, kept_reason_by_key = await writer.execute(
+                    partial(prune_batch, who=self._actor), force_sync=True
+                )
                 self.removed += removed
                 self._reason_by_key |= kept_reason_by_key
         await writer.execute(retention.forget_expired, force_sync=True)
-        while (outcome := await writer.execute(message_scope.forget_old, force_sync=True)) != "none":
+        while (outcome := await writer.execute(message_scope.delete_old_messages, force_sync=True)) != "none":
             # The watermark below which messages may be deleted is outdated, so compute it again.
             if outcome == "stale":
-                await message_scope.renew(readers, writer, worker.clock.now())
+                await message_scope.renew_watermark(readers, writer, worker.clock.now())
 
-    def _note_started(self, reader: Reader, keys: Sequence[int]) -> list[int]:
+    def _find_started_runs(self, reader: Reader, keys: Sequence[int]) -> list[int]:
         """Find the runs that the given runs have started, directly or indirectly, and record them for the report.
 
         Return the keys of those that ended early enough to be pruned, each starter before the runs that it started.
@@ -126,7 +128,7 @@ class Prune:
         Any other prune is about old runs only. Unfinished runs and child runs are reported only if the filter has
         labels or a workflow.
         """
-        only, before = self._only, from_datetime(self._before)
+        only, before = self._filter, from_datetime(self._before)
         condition_by_reason: dict[KeptReason, str] = {}
         if only.labels or only.workflow is not None:
             condition_by_reason["unfinished"] = "r.ended_at IS NULL" + (
@@ -137,7 +139,8 @@ class Prune:
             condition_by_reason["newer"] = f"r.ended_at >= {before}"
         dialect = self._worker.store.dialect
         count_and_ids_by_reason = {
-            reason: count_and_ids(reader, only, dialect, where, _NAMED) for reason, where in condition_by_reason.items()
+            reason: count_and_ids(reader, only, dialect, where, _MAX_LISTED_IDS)
+            for reason, where in condition_by_reason.items()
         }
         listed_ids = {run_id for _, ids in count_and_ids_by_reason.values() for run_id in ids}
         # Add the runs that `run` came across, if they still exist and are not listed under another reason.
@@ -148,9 +151,9 @@ class Prune:
                 for key, run_id in surviving_runs
                 if self._reason_by_key[key] == reason and run_id not in listed_ids
             ]
-            count_and_ids_by_reason[reason] = len(ids), ids if only.labels else ids[:_NAMED]
+            count_and_ids_by_reason[reason] = len(ids), ids if only.labels else ids[:_MAX_LISTED_IDS]
         return tuple(
-            Remaining(reason=reason, runs=count, run_ids=tuple(ids), message=_MESSAGES[reason])
+            Remaining(reason=reason, runs=count, run_ids=tuple(ids), message=_MESSAGE_BY_REASON[reason])
             for reason, (count, ids) in sorted(count_and_ids_by_reason.items())
             if count
         )

@@ -15,7 +15,7 @@ from osprotocol.errors import OSProtocolError
 
 TIMEOUT_S = 2.0
 """The longest that a check may take. Probes give up soon, so a later answer would be of no use."""
-_CACHED_S = 1.0
+_CACHE_TTL_S = 1.0
 
 
 class Readiness:
@@ -33,7 +33,7 @@ class Readiness:
         result.
         """
         now = monotonic_s()
-        if self._checked_at is not None and now - self._checked_at < _CACHED_S:
+        if self._checked_at is not None and now - self._checked_at < _CACHE_TTL_S:
             return self._problems
         # Set this before the check, so that concurrent probes do not each start one.
         self._checked_at = now

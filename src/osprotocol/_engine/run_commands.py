@@ -73,7 +73,7 @@ async def commit_command(
         state, reply = await writer.execute(apply, force_sync=is_synced, is_pure=True)
     except successors.REJECTIONS as error:
         if has_successor:
-            await successors.name_successor(readers, error)
+            await successors.add_successor_note(readers, error)
         raise
     if rejections:
         raise rejections[0]

@@ -27,19 +27,19 @@ from osprotocol.workflow import running
 if TYPE_CHECKING:
     from osprotocol._engine.engine import EmbeddedEngine
 
-_DEFAULTS: dict[signal.Signals, Any] = dict.fromkeys(STOP_SIGNALS, signal.SIG_DFL)
+_DEFAULT_HANDLER_BY_SIGNAL: dict[signal.Signals, Any] = dict.fromkeys(STOP_SIGNALS, signal.SIG_DFL)
 """The handler that each stop signal has in a new Python process."""
-_DEFAULTS[signal.SIGINT] = signal.default_int_handler
-_TERMINATED = 128 + signal.SIGTERM
+_DEFAULT_HANDLER_BY_SIGNAL[signal.SIGINT] = signal.default_int_handler
+_SIGTERM_EXIT_CODE = 128 + signal.SIGTERM
 """The exit code that shells report for a process that SIGTERM has ended."""
 
-_ours: dict[signal.Signals, Callable[..., None]] = {}
+_our_handler_by_signal: dict[signal.Signals, Callable[..., None]] = {}
 """The handlers that `set_handler` has installed, to tell them from those of the program."""
 _engines: list[EmbeddedEngine] = []
 """The engines to close on SIGTERM."""
 _terminating = threading.Event()
 """Set once a SIGTERM has begun the shutdown."""
-_forking = threading.local()
+_fork_state = threading.local()
 """What `_before_fork` passes to the hooks after the fork: `is_for_step`, and the signal `mask` to restore."""
 _step_has_forked = False
 
@@ -49,7 +49,7 @@ def set_handler(number: signal.Signals, handler: Callable[[int, FrameType | None
 
     Unlike a handler that is added to the event loop, it runs even while code blocks the loop.
     """
-    _ours[number] = handler
+    _our_handler_by_signal[number] = handler
     return signal.signal(number, handler)
 
 
@@ -73,7 +73,7 @@ def noting_ctrl_c() -> Iterator[None]:
     finally:
         if signal.getsignal(signal.SIGINT) is on_ctrl_c:
             signal.signal(signal.SIGINT, stop_program)
-        del _ours[signal.SIGINT]
+        del _our_handler_by_signal[signal.SIGINT]
         if not _terminating.is_set():
             note_interruption(False)  # the program may catch the `KeyboardInterrupt`, and execute more runs
 
@@ -94,11 +94,11 @@ def _is_sure_of_no_sigterm() -> bool:
     That is only known if the handler is ours. A host with its own handler, such as a web server, may stop its worker
     long after the signal.
     """
-    is_handled_by_us = signal.getsignal(signal.SIGTERM) == _ours.get(signal.SIGTERM, _on_sigterm)
+    is_handled_by_us = signal.getsignal(signal.SIGTERM) == _our_handler_by_signal.get(signal.SIGTERM, _on_sigterm)
     return is_handled_by_us and not is_interrupted()
 
 
-def forget(engine: object) -> None:
+def unregister_engine(engine: object) -> None:
     """Unregister a closed engine. If it was the last one, restore the default handling of SIGTERM."""
     _engines[:] = [other for other in _engines if other is not engine]
     is_unused = signal.getsignal(signal.SIGTERM) is _on_sigterm and not _engines and not _terminating.is_set()
@@ -117,11 +117,11 @@ def _on_sigterm(number: int, frame: FrameType | None) -> None:
     # Record this at once, because a step may fail from the same signal before the event loop begins the shutdown.
     note_interruption()
     process_exit.is_ours = True
-    process_exit.set_deadline(max(engine.shutdown.grace_s for engine in engines) + CLEANUP_S, _TERMINATED)
-    asyncio.run_coroutine_threadsafe(_stop(engines), engines[0].worker.loop)
+    process_exit.set_deadline(max(engine.shutdown.grace_s for engine in engines) + CLEANUP_S, _SIGTERM_EXIT_CODE)
+    asyncio.run_coroutine_threadsafe(_close_and_terminate(engines), engines[0].worker.loop)
 
 
-async def _stop(engines: list[EmbeddedEngine]) -> None:
+async def _close_and_terminate(engines: list[EmbeddedEngine]) -> None:
     """Close the engines, and then end the process even if that has failed."""
     try:
         # Begin every shutdown before waiting for any, so that the grace periods run concurrently.
@@ -140,7 +140,7 @@ def _terminate() -> NoReturn:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         signal.raise_signal(signal.SIGTERM)
     finally:
-        os._exit(_TERMINATED)  # Linux ignores that signal in process 1, the first of a container
+        os._exit(_SIGTERM_EXIT_CODE)  # Linux ignores that signal in process 1, the first of a container
 
 
 def _before_fork() -> None:
@@ -152,15 +152,15 @@ def _before_fork() -> None:
     # A process pool that a step has created replaces its processes from a thread of its own, which lacks the step's
     # context. So once any step has forked, every fork outside the main thread is taken to be for a step.
     may_be_pool = _step_has_forked and threading.current_thread() is not threading.main_thread()
-    _forking.is_for_step = is_in_step or may_be_pool
+    _fork_state.is_for_step = is_in_step or may_be_pool
     # A pool may terminate the child right away. A signal that came before the child has reset its handlers would be
     # lost, whereas a blocked signal is delivered afterward.
-    _forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _DEFAULTS)
+    _fork_state.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _DEFAULT_HANDLER_BY_SIGNAL)
 
 
-def _after_fork() -> None:
+def _restore_signal_mask() -> None:
     """Unblock the signals that `_before_fork` has blocked."""
-    signal.pthread_sigmask(signal.SIG_SETMASK, _forking.mask)
+    signal.pthread_sigmask(signal.SIG_SETMASK, _fork_state.mask)
 
 
 def _after_fork_in_child() -> None:
@@ -169,17 +169,17 @@ def _after_fork_in_child() -> None:
     Our inherited handlers could stop the parent, or keep the child alive after a signal. In the child of a step, the
     same goes for the program's own handlers, so those are reset too.
     """
-    for number, default in _DEFAULTS.items():
+    for number, default in _DEFAULT_HANDLER_BY_SIGNAL.items():
         handler = signal.getsignal(number)
-        if callable(handler) and (_forking.is_for_step or handler == _ours.get(number)):
+        if callable(handler) and (_fork_state.is_for_step or handler == _our_handler_by_signal.get(number)):
             signal.signal(number, default)
-    if _forking.is_for_step:
+    if _fork_state.is_for_step:
         # The child shares this descriptor, so its signals would otherwise reach the parent's event loop.
         signal.set_wakeup_fd(-1)
     _engines.clear()
     _terminating.clear()
     process_exit.reset()
-    _after_fork()
+    _restore_signal_mask()
 
 
-at_fork(before=_before_fork, after_in_parent=_after_fork, after_in_child=_after_fork_in_child)
+at_fork(before=_before_fork, after_in_parent=_restore_signal_mask, after_in_child=_after_fork_in_child)

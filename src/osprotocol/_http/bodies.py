@@ -12,7 +12,7 @@ from osprotocol._client.bulk import ACTION_BY_COMMAND
 from osprotocol._foundation import limits
 from osprotocol._foundation.ids import id_ending
 from osprotocol._lifecycle import commands as c
-from osprotocol._values.attachments import contents_of, inline
+from osprotocol._values.attachments import contents_of, embed_contents
 from osprotocol._values.json import decode, encode
 from osprotocol._values.type_metadata import metadata_of
 from osprotocol.engine import Filter, Message, NewSchedule, RequestFilter, page_size
@@ -206,7 +206,7 @@ def _gate(command: c.OpenRequest) -> bytes:
 
 
 def _with_contents(payload: str) -> str:
-    return encode(inline(payload)) + metadata_of(payload) if contents_of(payload) else payload
+    return encode(embed_contents(payload)) + metadata_of(payload) if contents_of(payload) else payload
 
 
 def runs_query(filter: Filter, limit: int, cursor: str | None) -> dict[str, Any]:

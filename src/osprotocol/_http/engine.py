@@ -30,7 +30,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.votes import check_person, identity
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.error_log import ErrorLog, is_refusal
-from osprotocol._values.identity.sets import Reordered
+from osprotocol._values.identity.sets import ReorderedJson
 from osprotocol._values.json import encode
 from osprotocol._values.notes_field import NOTES
 from osprotocol.engine import (
@@ -213,9 +213,9 @@ class HttpEngine:
                 options, lambda sent: self.calls.post("/runs", bodies.start_body(name, data, sent))
             )
         except IdempotencyConflictError:
-            if not isinstance(data, Reordered):
+            if not isinstance(data, ReorderedJson):
                 raise
-            return await self.start(workflow, data.former, options, listener)
+            return await self.start(workflow, data.unsorted_json, options, listener)
         return self._updated(detail, listener, mark, reply=detail["id"])
 
     @_asking

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from pydantic import ValidationError
 
 from osprotocol._values.json import digest, encode
-from osprotocol._values.large import preview_of, text_of, with_loaded_value
+from osprotocol._values.large import format_placeholder, preview_of, with_loaded_value
 from osprotocol.engine import Update
 from osprotocol.errors import EngineError, OSProtocolError
 from osprotocol.protocol._request_notes import apply_notes
@@ -82,7 +82,7 @@ class ReceivedUpdate(Update):
 
 def _large_result(value_digest: str, size: int, received: bytes) -> str:
     """The record of a large result. It is downloaded later unless `received` is exactly the stored value."""
-    text = text_of(value_digest, size, preview_of(received))
+    text = format_placeholder(value_digest, size, preview_of(received))
     return with_loaded_value(text, received) if digest(received) == value_digest else text
 
 

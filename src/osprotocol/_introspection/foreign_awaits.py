@@ -8,7 +8,7 @@ from types import CoroutineType, FrameType, GeneratorType
 from typing import Any
 
 from osprotocol._introspection.stacks import current_line
-from osprotocol._introspection.user_code import is_users_frame
+from osprotocol._introspection.user_code import is_user_frame
 from osprotocol.errors import ForeignAwaitError
 
 _STARTING_METHODS = frozenset(("Workflow.start", "Run.start", "Client.start", "Client.start_many"))
@@ -32,12 +32,12 @@ def name_of_awaited(coroutine: Any, awaited: Any) -> str:
 
 def _is_starting_a_run(coroutine: Any) -> bool:
     frames = _directly_awaited_frames(coroutine)
-    return any(frame.f_code.co_qualname in _STARTING_METHODS and not is_users_frame(frame) for frame in frames)
+    return any(frame.f_code.co_qualname in _STARTING_METHODS and not is_user_frame(frame) for frame in frames)
 
 
 def await_location(coroutine: Any) -> str:
     """Return the ``file:line`` at which the user's innermost code in a suspended coroutine waits, or "unknown"."""
-    user_frames = [frame for frame in _directly_awaited_frames(coroutine) if is_users_frame(frame)]
+    user_frames = [frame for frame in _directly_awaited_frames(coroutine) if is_user_frame(frame)]
     return current_line(user_frames[-1]).location if user_frames else "unknown"
 
 

@@ -35,7 +35,7 @@ from types import CodeType, FunctionType, MethodType, ModuleType, NoneType
 from typing import Any
 
 from osprotocol._introspection.closures import cells_of
-from osprotocol._introspection.user_code import is_users
+from osprotocol._introspection.user_code import is_user_code
 
 MAX_MEMBERS = 1_000
 """A larger container is taken for data, and not for a table of steps."""
@@ -152,7 +152,7 @@ class _Search:
         return [*(cell.cell_contents for _, cell in cells_of(function)), function.__defaults__]
 
     def _is_written_by_user(self, function: FunctionType) -> bool:
-        return is_users(function.__code__.co_filename) and not self._classifier.is_library(str(function.__module__))
+        return is_user_code(function.__code__.co_filename) and not self._classifier.is_library(str(function.__module__))
 
     def _visit_instance(self, instance: Any) -> Iterable[Any]:
         """Prepare for ``shop.charge``, which is an attribute of the instance or a method of its class."""

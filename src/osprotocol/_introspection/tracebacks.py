@@ -7,7 +7,7 @@ from traceback import walk_tb
 from types import FunctionType, TracebackType
 from typing import NamedTuple
 
-from osprotocol._introspection.user_code import is_users_frame
+from osprotocol._introspection.user_code import is_user_frame
 
 
 class TracebackEntry(NamedTuple):
@@ -24,7 +24,7 @@ def user_entries_in(traceback: TracebackType | None) -> list[TracebackEntry]:
     return [
         TracebackEntry(frame.f_code.co_filename, line or 0, frame.f_code.co_name, frame.f_globals.get("__name__"))
         for frame, line in walk_tb(traceback)
-        if is_users_frame(frame)
+        if is_user_frame(frame)
     ]
 
 

@@ -17,13 +17,13 @@ _DRIVER_FOLDERS = tuple(os.path.dirname(str(module.__file__)) + os.sep for modul
 _RUNNING_MODULES = ("osprotocol.", "asyncio.", "concurrent.futures.")
 
 
-def is_users_frame(frame: FrameType) -> bool:
+def is_user_frame(frame: FrameType) -> bool:
     """Return whether a frame executes the user's code, by the name of its module."""
     return not f"{module_of(frame)}.".startswith(_RUNNING_MODULES)
 
 
-def is_users(file: str) -> bool:
-    """Return whether a file has the user's code, by its path. Prefer `is_users_frame` if there is a frame.
+def is_user_code(file: str) -> bool:
+    """Return whether a file has the user's code, by its path. Prefer `is_user_frame` if there is a frame.
 
     Stored digests depend on the answer, so it must not change.
     """

@@ -21,7 +21,7 @@ from osprotocol.protocol.run import RunStatus
 
 Period: TypeAlias = tuple[int, int]
 """The instants at which a period begins and ends."""
-_KEPT_PERIODS = 16
+_MAX_STORED_PERIODS = 16
 """Bounds the size of a row. The longest periods are stored; downtime in the others can no longer be discounted."""
 
 
@@ -71,7 +71,7 @@ def stop_active_clock(state: RunState, at: int, before: RunState | None = None) 
         return
     ran_in = before or state
     if may_count_downtime(ran_in):
-        _keep(state, [*_kept_periods(state), *_running_period(ran_in, at)])
+        _store_periods(state, [*_stored_periods(state), *_running_period(ran_in, at)])
     state.active_us += max(0, at - state.active_since)
     state.active_since = None
 
@@ -80,8 +80,8 @@ def counted_downtime_us(state: RunState, downtimes: Sequence[Period], now: int) 
     """Return how many microseconds of the given downtimes the clock has counted."""
     if not may_count_downtime(state):
         return 0
-    periods = [*_kept_periods(state), *_running_period(state, now)]
-    return _total_us(periods) - _total_us(_without(periods, downtimes))
+    periods = [*_stored_periods(state), *_running_period(state, now)]
+    return _total_us(periods) - _total_us(_without_downtimes(periods, downtimes))
 
 
 def discount_downtime(state: RunState, downtimes: Sequence[Period], now: int) -> bool:
@@ -95,7 +95,7 @@ def discount_downtime(state: RunState, downtimes: Sequence[Period], now: int) ->
     if not _only_sleeps(state):
         stop_active_clock(state, now)
     state.active_us = max(0, state.active_us - counted_us)
-    _keep(state, _without(_kept_periods(state), downtimes))
+    _store_periods(state, _without_downtimes(_stored_periods(state), downtimes))
     return True
 
 
@@ -111,20 +111,20 @@ def _only_sleeps(state: RunState) -> bool:
     return state.owner is None and not state.children_moving
 
 
-def _kept_periods(state: RunState) -> list[Period]:
+def _stored_periods(state: RunState) -> list[Period]:
     """Return the stored periods of the current attempt."""
     # A worker of an earlier release begins an attempt without clearing the periods of the previous one.
     began_at = state.attempt_at or 0
     return [(since, until) for since, until in decode(state.active_periods or "[]") if since >= began_at]
 
 
-def _keep(state: RunState, periods: list[Period]) -> None:
+def _store_periods(state: RunState, periods: list[Period]) -> None:
     """Store the longest of the periods in the state."""
-    longest = sorted(periods, key=lambda period: _total_us([period]))[-_KEPT_PERIODS:]
+    longest = sorted(periods, key=lambda period: _total_us([period]))[-_MAX_STORED_PERIODS:]
     state.active_periods = encode(longest)
 
 
-def _without(periods: list[Period], downtimes: Sequence[Period]) -> list[Period]:
+def _without_downtimes(periods: list[Period], downtimes: Sequence[Period]) -> list[Period]:
     """Return the parts of the periods that lie outside all downtimes."""
     for down_at, up_at in downtimes:
         earlier = [(since, min(until, down_at)) for since, until in periods if since < down_at]

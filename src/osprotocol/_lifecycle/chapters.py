@@ -58,22 +58,22 @@ def continue_with(transition: Transition, command: ContinueWith) -> None:
 
 def carry_over(transition: Transition, command: CarryOver) -> None:
     """Keep a request, open or decided, for code that asks the same question in the new chapter."""
-    request = _named(transition, command.request_id)
+    request = _request_with_id(transition, command.request_id)
     if request.status == "cancelled" or request.position is None:
         return
-    transition.put(request._replace(position=f"{CARRIED}{request.position}"))
+    transition.put_request(request._replace(position=f"{CARRIED}{request.position}"))
     data = {"requestId": request.id, "prompt": request.prompt}
     transition.emit("request.carried", data, name=request.kind, digest=command.ask_digest)
 
 
-def reuse(transition: Transition, command: ReuseRequest) -> None:
+def reuse_request(transition: Transition, command: ReuseRequest) -> None:
     """Move a carried request to the position that asks it again, with its votes, deadline and answer."""
     transition.fence(command.epoch)
-    request = _named(transition, command.request_id)
+    request = _request_with_id(transition, command.request_id)
     if transition.state.cancel == "cancelling":
         raise transition.rejection(f"ask for {request.kind}", "it is ending")
     request = request._replace(position=command.position)
-    transition.put(request)
+    transition.put_request(request)
     data = request_event_data(request)
     number = transition.emit("request.reused", data, command.position, request.kind, digest=command.ask_digest)
     if not request.is_open:
@@ -81,7 +81,7 @@ def reuse(transition: Transition, command: ReuseRequest) -> None:
     transition.reply = request
 
 
-def _named(transition: Transition, request_id: str) -> RequestState:
+def _request_with_id(transition: Transition, request_id: str) -> RequestState:
     for request in transition.state.requests:
         if request.id == request_id:
             return request

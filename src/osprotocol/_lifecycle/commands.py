@@ -122,7 +122,7 @@ class Start(NamedTuple):
         return self.expires_at is not None and self.expires_at <= now
 
 
-class TakePlace(NamedTuple):
+class AcquireSlot(NamedTuple):
     """Give a queued run a slot under its limit. `quota`, if given, replaces the numbers of the run's stored limit."""
 
     quota: Quota | None = None
@@ -139,7 +139,7 @@ class ChangeLimit(NamedTuple):
     quota: Quota
 
 
-class WaitInLine(NamedTuple):
+class WaitForSlot(NamedTuple):
     """Keep a run that has not begun in its limit's queue until an instant. If it has a slot, it releases the slot."""
 
     until: int
@@ -321,7 +321,7 @@ class ReuseRequest(NamedTuple):
     ask_digest: str
 
 
-class PassTimeout(NamedTuple):
+class RecordTimeout(NamedTuple):
     """Record that the attempt has timed out. The worker applies ``on_timeout`` with further commands."""
 
     epoch: int
@@ -369,7 +369,7 @@ class Cancel(NamedTuple):
     is_confirmed: bool = False
 
 
-class JudgeCancel(NamedTuple):
+class ResolveCancel(NamedTuple):
     """Apply the result of the run's ``before_cancel`` callback: drop the requested cancel on a `veto`, or begin it."""
 
     epoch: int
@@ -502,7 +502,7 @@ class Deliver(NamedTuple):
     sent: Arrival | None = None
 
 
-class RefuseAnswer(NamedTuple):
+class RejectAnswer(NamedTuple):
     """Reopen a request whose answer the worker cannot use, such as one that fits the schema but not the type."""
 
     epoch: int
@@ -544,7 +544,7 @@ class CorrectClock(NamedTuple):
     downtimes: tuple[tuple[int, int], ...] = ()
 
 
-class Reconsider(NamedTuple):
+class TryNewCode(NamedTuple):
     """Let a run that is held because no code matched its journal try a new version of the code."""
 
     code: str
@@ -607,7 +607,7 @@ class Note(NamedTuple):
     name: str | None = None
 
 
-class TakeOver(NamedTuple):
+class InheritJournal(NamedTuple):
     """Copy entries from the journal of another run into its retry or fork, which must not have begun.
 
     `code` is the version of the code that recorded the `offered` and `forgotten` operations, if that is known.
@@ -619,7 +619,7 @@ class TakeOver(NamedTuple):
     code: str | None = None
 
 
-class Continue(NamedTuple):
+class RecordSuccessor(NamedTuple):
     """Record that the run with the id `successor` is a ``retry`` or a ``fork`` of this run, as `kind` says.
 
     A second retry of the same run is rejected unless `again` is true.
@@ -649,17 +649,17 @@ AttemptCommand = (
     | EndCancelled
     | ContinueWith
     | ReuseRequest
-    | PassTimeout
-    | JudgeCancel
-    | RefuseAnswer
+    | RecordTimeout
+    | ResolveCancel
+    | RejectAnswer
     | Withdraw
 )
 Command = (
     AttemptCommand
     | Start
     | Claim
-    | TakePlace
-    | WaitInLine
+    | AcquireSlot
+    | WaitForSlot
     | ChangeLimit
     | Pause
     | Resume
@@ -675,7 +675,7 @@ Command = (
     | TimerDue
     | WorkerDied
     | CorrectClock
-    | Reconsider
+    | TryNewCode
     | WakeForNewCode
     | WakeRollback
     | QueueStep
@@ -684,14 +684,14 @@ Command = (
     | ChildSpent
     | Note
     | CarryOver
-    | TakeOver
-    | Continue
+    | InheritJournal
+    | RecordSuccessor
     | ForgetSuccessor
 )
 
 
 class RetryRun(NamedTuple):
-    """Retry a run in a bulk action. `decide` never sees this: the engine turns it into a `Continue` and a `Start`.
+    """Retry a run in a bulk action. The engine gives `decide` a `RecordSuccessor` and a `Start` instead.
 
     `again` allows a second retry of every run. `again_for` allows it for the named runs, and is not sent to a server.
     """

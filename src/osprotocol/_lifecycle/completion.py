@@ -16,26 +16,26 @@ from osprotocol._lifecycle.commands import (
     AwaitStopped,
     Cancel,
     Complete,
-    Continue,
     ExtendCleanup,
     Fail,
     FailedTry,
-    JudgeCancel,
     PlanAgain,
+    RecordSuccessor,
+    ResolveCancel,
     SetSaga,
     UnfinishedCleanup,
 )
 from osprotocol._lifecycle.formats import NEWEST_FORMAT, SAFE_RECOVERY
 from osprotocol._lifecycle.holds import RESTORED, attention_for, is_undo_request
 from osprotocol._lifecycle.policy import Policy, backoff_us
-from osprotocol._lifecycle.retries import note_failure
+from osprotocol._lifecycle.retries import set_failed_try
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import AlreadyRetriedError
 from osprotocol.protocol.run import RunStatus
 
-_AUTOMATIC = re.compile(r"expiry|timeout|(run|schedule):.*")
+_AUTOMATIC_ACTORS = re.compile(r"expiry|timeout|(run|schedule):.*")
 """Matches the actors of a cancel that are not people."""
 
 CLEANUP_INTERRUPTED = "cleanupInterrupted"
@@ -75,7 +75,7 @@ def fail(transition: Transition, command: Fail) -> None:
     for position in (*command.forgotten, *command.offered):
         transition.close_open_requests(position)
     data = {"attempt": state.attempt, "error": decode(command.error)}
-    note_failure(state, FailedTry(transition.now, transition.now + delay_us - state.paused_us, None, data))
+    set_failed_try(state, FailedTry(transition.now, transition.now + delay_us - state.paused_us, None, data))
     number = transition.emit(
         "run.retrying",
         {
@@ -215,7 +215,7 @@ def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_conf
     transition.clear_pause()
     restore_hold = attention_for(state, RESTORED)
     is_after_restore = restore_hold is None or state.cancel_at is None or state.cancel_at >= restore_hold.opened_at
-    is_confirmed |= is_after_restore and not _AUTOMATIC.fullmatch(by)
+    is_confirmed |= is_after_restore and not _AUTOMATIC_ACTORS.fullmatch(by)
     if attention_for(state, "mismatch") or (restore_hold and not is_confirmed):
         transition.require_format(SAFE_RECOVERY)  # An older worker would not wait for the answer.
     _close_for_cancel(transition, None if is_confirmed else restore_hold)
@@ -236,7 +236,7 @@ def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_conf
     )
     transition.wake(number)
     if state.children_moving or state.children_waiting:
-        transition.follow("children", cancel_for_children(state)._replace(is_confirmed=is_confirmed))
+        transition.add_followup("children", cancel_for_children(state)._replace(is_confirmed=is_confirmed))
 
 
 def _close_for_cancel(transition: Transition, hold: RequestState | None) -> None:
@@ -251,7 +251,7 @@ def cancel_for_children(state: RunState) -> Cancel:
     return Cancel(f"run:{state.id}", f"the parent run was cancelled{why}", None, following=True)
 
 
-def judge_cancel(transition: Transition, command: JudgeCancel) -> None:
+def resolve_cancel(transition: Transition, command: ResolveCancel) -> None:
     """Apply the result of ``before_cancel``. Do nothing if the cancel no longer waits for that result."""
     transition.fence(command.epoch)
     state = transition.state
@@ -302,7 +302,7 @@ def cleanup_problem(state: RunState) -> str | None:
     return str(decode(state.error)["message"])
 
 
-def record_successor(transition: Transition, command: Continue) -> None:
+def record_successor(transition: Transition, command: RecordSuccessor) -> None:
     """Record a retry or fork as the run's successor. Of two concurrent retries, the second is rejected."""
     state = transition.state
     if state.format > NEWEST_FORMAT:

@@ -15,14 +15,14 @@ class _Field(NamedTuple):
 
     Attributes:
         unit: the suffix for an interval in this unit, as in ``every 90m``; empty if there is none.
-        once: the period in which the field goes through all its values, for messages.
+        period: the period in which the field goes through all its values, for messages.
         names: the words that may stand for the values, in the same order.
     """
 
     name: str
     values: range
     unit: str
-    once: str
+    period: str
     names: tuple[str, ...] = ()
 
 
@@ -78,5 +78,5 @@ def oversized_step(text: str) -> str | None:
         for step in re.findall(r"/([0-9]{1,9})", part):
             if int(step) > len(field.values):
                 advice = f"; for an interval, use the rule 'every {step}{field.unit}'" if field.unit else ""
-                return f"{part} matches only one {field.name} {field.once}, not every {step} {field.name}s{advice}"
+                return f"{part} matches only one {field.name} {field.period}, not every {step} {field.name}s{advice}"
     return None

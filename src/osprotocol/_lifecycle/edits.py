@@ -17,12 +17,12 @@ from osprotocol._lifecycle.commands import Vote
 from osprotocol._lifecycle.notices import (
     with_problem,
 )
-from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, from_type, problems_in, problems_of
+from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, problems_in, problems_of_schema, with_type_mark
 from osprotocol._lifecycle.state import RequestState
-from osprotocol._values.attachments import contents_of, file_of, has_other_files, link_of
-from osprotocol._values.edits.computed_fields import without_stale
+from osprotocol._values.attachments import adds_files, contents_of, file_of, link_of
+from osprotocol._values.edits.computed_fields import without_stale_computed_fields
 from osprotocol._values.edits.kept_classes import has_union_of_records, with_classes_of
-from osprotocol._values.edits.revalidation import with_untouched
+from osprotocol._values.edits.revalidation import restore_untouched_fields
 from osprotocol._values.edits.unchanged_parts import with_notes_of
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.identity.copies import Copier
@@ -56,7 +56,7 @@ class Editable:
         InvalidValueError: the payload does not fit.
     """
 
-    __slots__ = ("_asked", "_codec", "_contents", "_given", "_has_links", "_payload", "schema")
+    __slots__ = ("_codec", "_contents", "_has_links", "_loaded_original", "_original", "_payload", "schema")
 
     def __init__(self, edit: Any, payload: str | None, original: Any = None) -> None:
         if payload is None:
@@ -65,15 +65,17 @@ class Editable:
         self._contents, self._has_links = contents_of(payload), Link in classes_in(original)
         self._codec: Codec[Any] = Codec(Any if is_schema else edit, _PAYLOAD)
         self.schema: dict[str, Any] = dict(edit) if is_schema else self._codec.schema()
-        problem = find_problem(self.schema) or next(iter(problems_of(self.schema)), None) if is_schema else None
+        problem = find_problem(self.schema) or next(iter(problems_of_schema(self.schema)), None) if is_schema else None
         if problem is not None:
             path, message = problem
             raise InvalidOptionError(_EDIT, f"is not a JSON Schema: {path} {message}")
-        self._payload, self._asked = payload, self.load(payload)
+        self._payload, self._loaded_original = payload, self.load(payload)
         # Loading the JSON runs the validators a second time. If that changes a field, keep a copy of the original, so
         # that `approved` can restore the field.
-        survives_reload = with_untouched(self._asked, self._asked, original) is self._asked
-        self._given = None if survives_reload else Copier().copy(original)
+        survives_reload = (
+            restore_untouched_fields(self._loaded_original, self._loaded_original, original) is self._loaded_original
+        )
+        self._original = None if survives_reload else Copier().copy(original)
 
     @property
     def has_type(self) -> bool:
@@ -83,14 +85,16 @@ class Editable:
     @property
     def is_validated_twice(self) -> bool:
         """Whether `load` changes a field that was already validated, so that `approved` returns something else."""
-        return self._given is not None
+        return self._original is not None
 
     def approved(self, payload: str) -> Any:
         """Return an approved payload as `load` does, but with unedited fields exactly as the code passed them."""
-        if self._given is None:
+        if self._original is None:
             return self.load(payload)
         is_as_asked = canonical(decode(payload)) == canonical(decode(self._payload))
-        return with_untouched(self._asked if is_as_asked else self.load(payload), self._asked, self._given)
+        return restore_untouched_fields(
+            self._loaded_original if is_as_asked else self.load(payload), self._loaded_original, self._original
+        )
 
     @property
     def compared_schema(self) -> dict[str, Any]:
@@ -100,7 +104,7 @@ class Editable:
     @property
     def stored_schema(self) -> dict[str, Any]:
         """The form of the schema that is stored with the request."""
-        return from_type(self.schema) if self.has_type else self.schema
+        return with_type_mark(self.schema) if self.has_type else self.schema
 
     def load(self, payload: str) -> Any:
         """Return the JSON of a payload as a value of the type.
@@ -140,7 +144,7 @@ def is_changed(request: RequestState) -> bool:
     return request.kind == "approval" and request.answer is not None
 
 
-def with_current_fields(request: RequestState, vote: Vote) -> Vote:
+def without_stale_fields(request: RequestState, vote: Vote) -> Vote:
     """Return a vote without the stale values of computed fields in its edited payload.
 
     A computed field, such as a total, is out of date once the approver has changed the object that it belongs to.
@@ -150,11 +154,11 @@ def with_current_fields(request: RequestState, vote: Vote) -> Vote:
     schema = decode(request.schema)
     if FROM_TYPE not in schema:
         return vote
-    value = without_stale(decode(vote.value), decode(request.payload), schema)
+    value = without_stale_computed_fields(decode(vote.value), decode(request.payload), schema)
     return vote._replace(value=encode(value) + metadata_of(vote.value))
 
 
-def is_shown(request: RequestState, value: str) -> bool:
+def is_current_payload(request: RequestState, value: str) -> bool:
     """Return whether a JSON value equals the payload on which people are voting now."""
     return canonical(decode(value)) == canonical(decode(payload_of(request)))
 
@@ -165,14 +169,14 @@ def version_meant(request: RequestState, vote: Vote) -> str | None:
     A vote that includes the current payload needs no version. A vote with neither a payload nor a version means the
     original, so that nobody approves someone else's edit by accident.
     """
-    if vote.value is not None and is_shown(request, vote.value):
+    if vote.value is not None and is_current_payload(request, vote.value):
         return None
     if vote.value is None and vote.seen is None and is_changed(request):
         return f"1:{shown_digest(request.prompt, request.payload)}"
     return vote.seen
 
 
-def change_to(request: RequestState, value: str) -> RequestState:
+def with_edit(request: RequestState, value: str) -> RequestState:
     """Return the next revision of an approval, with `value` as its payload and no votes.
 
     An edited approval is never approved by its timeout.
@@ -185,7 +189,7 @@ def change_to(request: RequestState, value: str) -> RequestState:
     if request.schema is not None:
         changed = decode(value)
         problems = (("$", "must not be null"),) if changed is None else problems_in(changed, decode(request.schema))
-        if FILE in value and has_other_files(changed, decode(request.payload)):
+        if FILE in value and adds_files(changed, decode(request.payload)):
             problems = (("$", "must not add or change a file; reject the request and ask for another one"),)
     if problems:
         raise InvalidAnswerError(request.id.rpartition("-")[0], request.id, problems)
@@ -218,12 +222,12 @@ def edited_text(before: str | None, after: str, schema: str | None) -> str:
         return text
 
     def fits(data: Any, part: Mapping[str, Any]) -> bool:
-        return not problems_in(data, from_type({**part, "$defs": root.get("$defs", {})}))
+        return not problems_in(data, with_type_mark({**part, "$defs": root.get("$defs", {})}))
 
     return with_classes_of(before, text, root, fits)
 
 
-def unchanged(request: RequestState) -> RequestState:
+def without_edit(request: RequestState) -> RequestState:
     """Return an approval with its original payload, without any edit."""
     if not is_changed(request):
         return request

@@ -104,7 +104,7 @@ class Eligibility(NamedTuple):
                 return user
         return spelled
 
-    def meant_by(self, names: Collection[str]) -> set[str]:
+    def keys_meant_by(self, names: Collection[str]) -> set[str]:
         """Return the keys of everyone whom these names may refer to. Use the result only to exclude people."""
         people = set(map(self.key, names))
         for address, user in self.other_addresses:
@@ -151,7 +151,7 @@ class _VoterSlots:
                 self.names_by_person.setdefault(self._key(name), {})[identity(name)] = name
         self.reassigned = [delegation for delegation in self.rules.handed if delegation.reassigned]
 
-    def own(self, person: str, *, to_reassign: bool = False) -> VoterSlot | DenialReason:
+    def own_slot(self, person: str, *, to_reassign: bool = False) -> VoterSlot | DenialReason:
         """Return a person's own slot, or the reason why they cannot use it, such as that an admin has reassigned it.
 
         With `to_reassign`, an admin is about to move the slot, so each name of a person who is listed twice counts
@@ -175,9 +175,9 @@ class _VoterSlots:
         """
         key, rules, eligibility = self._key, self.rules, self._eligibility
         owner = key(name)
-        if rules.not_by and owner in eligibility.meant_by(rules.not_by):
+        if rules.not_by and owner in eligibility.keys_meant_by(rules.not_by):
             return DenialReason.NOT_BY
-        if owner in eligibility.meant_by(rules.starters):
+        if owner in eligibility.keys_meant_by(rules.starters):
             if rules.four_eyes:
                 return DenialReason.FOUR_EYES
             if (
@@ -231,11 +231,13 @@ def voter_slot_of(request: RequestState, person: str, eligibility: Eligibility) 
     them, and then those of absent users whose deputy they are.
     """
     voter_slots, person_key = _VoterSlots(request, eligibility), eligibility.key(person)
-    if voter_slots.answers and person_key in eligibility.meant_by([answer["by"] for answer in voter_slots.answers]):
+    if voter_slots.answers and person_key in eligibility.keys_meant_by(
+        [answer["by"] for answer in voter_slots.answers]
+    ):
         return DenialReason.ANSWERED
     if request.kind != "attention" and person_key in (denial_by_person := dict(eligibility.denials)):
         return denial_by_person[person_key]
-    own_slot = voter_slots.own(person)
+    own_slot = voter_slots.own_slot(person)
     if isinstance(own_slot, VoterSlot):
         return own_slot._replace(is_alias=identity(own_slot.name) != identity(person))
     # Only a person who merely has no slot may use someone else's. An excluded person may not.
@@ -255,7 +257,7 @@ def voter_slot_of(request: RequestState, person: str, eligibility: Eligibility) 
     ]
     absent_approvers = [owner for owner in voter_slots.names_by_person if owner in eligibility.deputy_for]
     represented_slots = [
-        voter_slots.own(name)
+        voter_slots.own_slot(name)
         for name in (*delegators, *absent_approvers)
         if eligibility.key(name) not in eligibility.disabled
     ]
@@ -271,8 +273,8 @@ def voter_slot_to_reassign(request: RequestState, person: str, eligibility: Elig
 
     The person need not be able to answer any more: an admin can reassign the slot of a disabled user.
     """
-    voter_slots = _VoterSlots(with_later_approvers(request), eligibility)
-    own_slot = voter_slots.own(person, to_reassign=True)
+    voter_slots = _VoterSlots(with_escalation_approvers(request), eligibility)
+    own_slot = voter_slots.own_slot(person, to_reassign=True)
     if own_slot is DenialReason.TAKEN and any(
         eligibility.key(answer["by"]) == eligibility.key(person) for answer in voter_slots.answers
     ):
@@ -282,7 +284,7 @@ def voter_slot_to_reassign(request: RequestState, person: str, eligibility: Elig
     )
 
 
-def with_later_approvers(request: RequestState) -> RequestState:
+def with_escalation_approvers(request: RequestState) -> RequestState:
     """Return the request with the approvers that it will have after escalation."""
     rules = parse_rules(request.rules)
     if rules.escalated or not rules.escalate_to:
@@ -363,7 +365,7 @@ def verdict_of(
         at_sign: `RequestState.at_sign`, which says whether a name that begins with ``@`` is a group.
     """
     excluded = tuple(excluded)
-    counted = [vote["approved"] for vote in votes if is_from(vote, approvers) and not involves(vote, excluded)]
+    counted = [vote["approved"] for vote in votes if is_from_approver(vote, approvers) and not involves(vote, excluded)]
     approvals = sum(counted)
     rejections = len(counted) - approvals
     if approvals >= required:
@@ -378,7 +380,7 @@ def verdict_of(
     )
 
 
-def is_from(answer: Mapping[str, Any], approvers: Sequence[str]) -> bool:
+def is_from_approver(answer: Mapping[str, Any], approvers: Sequence[str]) -> bool:
     """Return whether an answer belongs to one of these approvers. Without approvers, every answer does."""
     identities = set(map(identity, approvers))
     return not identities or identity(answer.get("group") or slot_owner(answer)) in identities

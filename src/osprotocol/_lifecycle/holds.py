@@ -1,8 +1,8 @@
 """Holds: the reasons why nothing of a run may begin, and tests for the attention requests that hold a run.
 
-`hold_on` is the one rule for admission under a limit, for a claim, and for the start of a step. An *attention request*
-asks an operator about a problem, which the field ``reason`` of its payload names. A *gate* is an approval or input that
-was opened from outside the run's code.
+`hold_reason_of` is the one rule for admission under a limit, for a claim, and for the start of a step. An *attention
+request* asks an operator about a problem, which the field ``reason`` of its payload names. A *gate* is an approval or
+input that was opened from outside the run's code.
 
 A run's pause or gate reaches its descendants as a stored pause, so each run's own state is enough to decide. Pauses of
 queues and workflows change no run, so the caller looks them up for the run and its ancestors (`_store/pauses.py`).
@@ -27,7 +27,7 @@ REJECTION = "rejection"
 """The reason of the attention request that holds a run whose code has not read that an approval was rejected."""
 
 
-def hold_on(state: RunState, begins_at: int | None = None, *, is_queue_paused: bool = False) -> Hold | None:
+def hold_reason_of(state: RunState, begins_at: int | None = None, *, is_queue_paused: bool = False) -> Hold | None:
     """Return why nothing of a run may begin, or None if nothing holds the run.
 
     Args:
@@ -39,7 +39,7 @@ def hold_on(state: RunState, begins_at: int | None = None, *, is_queue_paused: b
         return "expiry"
     if state.pause_at is not None:
         return "pause"
-    if state.open_requests and any(request.holds for request in state.requests):
+    if state.open_requests and any(request.holds_run for request in state.requests):
         return "request"
     if state.timed_out and is_overdue(state):
         return "timeout"
@@ -53,7 +53,7 @@ def is_overdue(state: RunState) -> bool:
 
 def attention_for(state: RunState, reason: str) -> RequestState | None:
     """Return the attention request that holds a run for this reason, if there is one."""
-    holding = (request for request in state.requests if request.holds and request.kind == "attention")
+    holding = (request for request in state.requests if request.holds_run and request.kind == "attention")
     return next(
         (request for request in holding if decode_or(request.payload or "{}", dict, {}).get("reason") == reason), None
     )
@@ -88,7 +88,7 @@ def _is_about(reason: str, kind: str, payload: object) -> bool:
     return kind == "attention" and isinstance(payload, dict) and payload.get("reason") == reason
 
 
-def meant_by(answer: object, payload_by_id: Mapping[str, object]) -> list[str]:
+def request_ids_meant_by(answer: object, payload_by_id: Mapping[str, object]) -> list[str]:
     """Return the ids of the open requests that an answer without a request id may be meant for.
 
     The hold of a restored backup accepts only ``retry``. So that answer selects the hold, and any other answer selects

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import TypeVar
 
 from osprotocol._lifecycle.compat.old_interrupts import is_position_of_interrupt
-from osprotocol._lifecycle.schema import as_shown
+from osprotocol._lifecycle.schema import without_type_mark
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.json import decode
 from osprotocol.protocol.request import Request
@@ -27,7 +27,7 @@ def is_interrupt(request: Request | RequestState) -> bool:
         return request._is_interrupt
     if not _is_from_interrupt(request):
         return False
-    schema = as_shown(decode(request.schema))
+    schema = without_type_mark(decode(request.schema))
     return not schema or schema.get("type") == "boolean"
 
 

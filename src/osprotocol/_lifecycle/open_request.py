@@ -13,8 +13,8 @@ from osprotocol._foundation.clock import US_PER_MS, to_iso
 from osprotocol._lifecycle.commands import OpenRequest
 from osprotocol._lifecycle.eligibility import check_quorum, identity
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
-from osprotocol._lifecycle.pauses import pass_down
-from osprotocol._lifecycle.rules import Rules, text_of
+from osprotocol._lifecycle.pauses import propagate_pause
+from osprotocol._lifecycle.rules import Rules, encode_rules
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import encode
@@ -76,17 +76,17 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
         message=command.message,
         topic=command.topic,
         channels=encode(list(command.channels)),
-        rules=text_of(rules),
+        rules=encode_rules(rules),
         at_sign="either" if state.is_from_first_release else "group",
         is_from_interrupt=command.is_from_interrupt,
     )
-    transition.put(request)
+    transition.put_request(request)
     data = request_event_data(request)
     transition.emit("request.opened", data, command.position, command.kind, digest=command.ask_digest or None)
     if command.release:
         transition.set(owner=None, executing=False, wake=0, retrying=None)
     if command.position is None and command.kind != "attention":
-        pass_down(transition)
+        propagate_pause(transition)
     transition.reply = request
 
 

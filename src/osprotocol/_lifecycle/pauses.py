@@ -23,14 +23,14 @@ def pause(transition: Transition, command: Pause) -> None:
         if state.is_final or state.cancel == "cancelling":
             return
     elif command.gate_above is not None and state.pause_by == f"run:{state.parent_id}":
-        _end(transition, command.by)  # Replace the inherited pause with the person's, which outlasts the gate.
+        _end_pause(transition, command.by)  # Replace the inherited pause with the person's, which outlasts the gate.
     elif state.pause_at is not None:
         raise transition.rejection("pause", "it is already paused")
     elif state.is_final or state.cancel != "none":
         raise transition.rejection("pause")
     if state.pause_at is None:
-        _begin(transition, command.by, command.reason)
-    pass_down(transition)
+        _begin_pause(transition, command.by, command.reason)
+    propagate_pause(transition)
 
 
 def resume(transition: Transition, command: Resume) -> None:
@@ -46,17 +46,17 @@ def resume(transition: Transition, command: Resume) -> None:
         raise transition.rejection("resume", "" if state.is_final else "it is not paused")
     if command.gate_above is not None and state.pause_by == f"run:{state.parent_id}":
         raise transition.rejection("resume", f"{command.gate_above}; answer that first")
-    _end(transition, command.by)
+    _end_pause(transition, command.by)
     if command.gate_above is not None:
-        _begin(transition, f"run:{state.parent_id}", command.gate_above)
-    pass_down(transition)
+        _begin_pause(transition, f"run:{state.parent_id}", command.gate_above)
+    propagate_pause(transition)
 
 
-def pass_down(transition: Transition) -> None:
+def propagate_pause(transition: Transition) -> None:
     """Pause or resume the children, after a pause or a gate of the run has begun or ended."""
     state = transition.state
     if (state.children_moving or state.children_waiting) and not state.is_final:
-        transition.follow("children", pause_for_children(state) or Resume(f"run:{state.id}", following=True))
+        transition.add_followup("children", pause_for_children(state) or Resume(f"run:{state.id}", following=True))
 
 
 def pause_for_children(state: RunState) -> Pause | None:
@@ -79,14 +79,14 @@ def gate_above(state: RunState, load: Callable[[int], RunState | None]) -> str |
 
 
 def _gates(state: RunState) -> list[RequestState]:
-    return [request for request in state.requests if request.holds and request.kind != "attention"]
+    return [request for request in state.requests if request.holds_run and request.kind != "attention"]
 
 
-def _begin(transition: Transition, by: str, reason: str | None) -> None:
+def _begin_pause(transition: Transition, by: str, reason: str | None) -> None:
     transition.set(pause_at=transition.now, pause_by=by, pause_reason=reason)
     transition.emit("run.paused", {"by": by, "reason": reason})
 
 
-def _end(transition: Transition, by: str) -> None:
+def _end_pause(transition: Transition, by: str) -> None:
     transition.clear_pause()
     transition.emit("run.resumed", {"by": by})

@@ -110,10 +110,10 @@ def policy_text(
     if budget is not None:
         usd = None if budget.usd is None else round(budget.usd * PARTS)
         policy = policy._replace(budget_usd=usd, budget_tokens=budget.tokens)
-    return text_of(policy)
+    return encode_policy(policy)
 
 
-def text_of(policy: Policy) -> str:
+def encode_policy(policy: Policy) -> str:
     """Return the stored form of a policy: JSON of the fields that differ from their defaults."""
     return encode({name: value for name, value in policy._asdict().items() if value != getattr(_DEFAULT, name)})
 
@@ -121,7 +121,7 @@ def text_of(policy: Policy) -> str:
 @lru_cache(maxsize=1_024)
 @reads_stored
 def parse_policy(text: str) -> Policy:
-    """Return the policy that `text_of` has stored."""
+    """Return the policy that `encode_policy` has stored."""
     if text == _DEFAULT_TEXT:
         return _DEFAULT
     fields = decode(text)
@@ -133,18 +133,18 @@ def with_starters(text: str, names: tuple[str, ...]) -> str:
     """Return a stored policy with these people added at the front of its starters."""
     policy = parse_policy(text)
     starters = tuple(dict.fromkeys((*names, *policy.starters)))
-    return text if starters == policy.starters else text_of(policy._replace(starters=starters))
+    return text if starters == policy.starters else encode_policy(policy._replace(starters=starters))
 
 
 def with_quota(text: str, quota: Quota) -> str:
     """Return a stored policy with the numbers of another limit."""
-    return text_of(parse_policy(text)._replace(**quota._asdict()))
+    return encode_policy(parse_policy(text)._replace(**quota._asdict()))
 
 
 def with_timeout_of(text: str, other: str) -> str:
     """Return a stored policy with the timeout and the clock of the stored policy `other`."""
     source = parse_policy(other)
-    return text_of(parse_policy(text)._replace(timeout_ms=source.timeout_ms, timeout_clock=source.timeout_clock))
+    return encode_policy(parse_policy(text)._replace(timeout_ms=source.timeout_ms, timeout_clock=source.timeout_clock))
 
 
 def with_longer_timeout(text: str, declared: Timeout | None) -> str:
@@ -155,11 +155,11 @@ def with_longer_timeout(text: str, declared: Timeout | None) -> str:
     """
     policy = parse_policy(text)
     if declared is None:
-        return text_of(policy._replace(timeout_ms=None))
+        return encode_policy(policy._replace(timeout_ms=None))
     if policy.timeout_ms is None or declared.ms < policy.timeout_ms:
         return text
     clock = "active" if declared.clock == "active" else policy.timeout_clock
-    return text_of(policy._replace(timeout_ms=declared.ms, timeout_clock=clock))
+    return encode_policy(policy._replace(timeout_ms=declared.ms, timeout_clock=clock))
 
 
 def backoff_us(

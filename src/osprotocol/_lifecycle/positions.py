@@ -28,12 +28,12 @@ def host_of(position: str) -> str:
     return ".".join(numbers[: next(hosted_indexes, 0)])
 
 
-def parts(position: str) -> tuple[int, ...]:
+def numbers_of(position: str) -> tuple[int, ...]:
     """Return the numbers of a position: ``(3, 2, 1)`` for ``3.2.1``."""
     return tuple(int(part) for part in position.split("."))
 
 
-def behind(positions: Iterable[str], outcomes: Iterable[str]) -> list[str]:
+def downstream_of(positions: Iterable[str], outcomes: Iterable[str]) -> list[str]:
     """Return the `positions` that the code reached after it had seen the outcome at one of the `outcomes`.
 
     Code has seen an outcome if it is later in the same branch, or comes after the group that joined that branch. So
@@ -41,7 +41,7 @@ def behind(positions: Iterable[str], outcomes: Iterable[str]) -> list[str]:
     """
     first_outcome_by_branch: dict[tuple[int, ...], int] = {}
     for outcome in outcomes:
-        numbers = parts(outcome)
+        numbers = numbers_of(outcome)
         for index in range(0, len(numbers), 2):
             branch = numbers[:index]
             first_outcome_by_branch[branch] = min(numbers[index], first_outcome_by_branch.get(branch, numbers[index]))
@@ -50,10 +50,10 @@ def behind(positions: Iterable[str], outcomes: Iterable[str]) -> list[str]:
         indexes = range(0, len(numbers), 2)
         return any(numbers[index] > first_outcome_by_branch.get(numbers[:index], numbers[index]) for index in indexes)
 
-    return [position for position in positions if is_behind(parts(position))]
+    return [position for position in positions if is_behind(numbers_of(position))]
 
 
-def repeated(positions: Iterable[str], failures: Iterable[str], causes: Collection[str]) -> list[str]:
+def failures_to_retry(positions: Iterable[str], failures: Iterable[str], causes: Collection[str]) -> list[str]:
     """Return the positions of the failures that a new attempt executes again.
 
     The `causes` are always repeated. If a cause is inside a group, the failures that ended the group's other branches
@@ -65,7 +65,7 @@ def repeated(positions: Iterable[str], failures: Iterable[str], causes: Collecti
         failures: the positions of the operations that failed.
         causes: the failures that led to the error that ended the attempt.
     """
-    reached = furthest(positions)
+    reached = last_operation_by_branch(positions)
     branch_failures = [failure for failure in failures if "." in failure and _is_last(reached, failure)]
     if not causes:
         return branch_failures
@@ -74,7 +74,7 @@ def repeated(positions: Iterable[str], failures: Iterable[str], causes: Collecti
         failure for failure in branch_failures if failure not in causes and outermost(failure) in groups
     ]
     # If the code continued after a failure and failed again later, only the later failure ended its branch.
-    last_failure_by_branch = furthest((*causes, *sibling_failures))
+    last_failure_by_branch = last_operation_by_branch((*causes, *sibling_failures))
     return [
         *causes,
         *(
@@ -91,7 +91,7 @@ def outermost(position: str) -> str:
 
 
 def _is_last(reached: dict[str, int], position: str, *, in_outer_branches_too: bool = False) -> bool:
-    """Return whether an operation is the last of its branch, according to `reached`, a result of `furthest`.
+    """Return whether an operation is the last of its branch. `reached` comes from `last_operation_by_branch`.
 
     With `in_outer_branches_too`, each group around it must also be the last of its own branch. The workflow's top level
     is not checked.
@@ -104,7 +104,7 @@ def _is_last(reached: dict[str, int], position: str, *, in_outer_branches_too: b
     return not branch
 
 
-def furthest(positions: Iterable[str]) -> dict[str, int]:
+def last_operation_by_branch(positions: Iterable[str]) -> dict[str, int]:
     """Return the number of the last operation in each branch, by the branch's prefix; ``""`` is the top level.
 
     For example, ``["1", "3.2.4"]`` results in ``{"": 3, "3.2": 4}``.
@@ -121,7 +121,7 @@ def furthest(positions: Iterable[str]) -> dict[str, int]:
 
 
 def is_past(reached: dict[str, int], position: str) -> bool:
-    """Return whether the code had already got to `position` or beyond, according to a result of `furthest`.
+    """Return whether the code had got to `position` or beyond, according to `last_operation_by_branch`.
 
     It had if the position's branch has an operation there or later, or if there is one after a group around it.
     """
@@ -135,7 +135,7 @@ def is_past(reached: dict[str, int], position: str) -> bool:
     return True
 
 
-def after(position: str) -> str:
+def next_position(position: str) -> str:
     """Return the position of the next operation in the same branch: ``3.2.2`` for ``3.2.1``."""
     branch, dot, number = position.rpartition(".")
     return f"{branch}{dot}{int(number) + 1}"
@@ -152,7 +152,7 @@ def groups_around(position: str) -> Iterator[str]:
         yield position
 
 
-def is_beside(position: str, other: str) -> bool:
+def are_concurrent(position: str, other: str) -> bool:
     """Return whether two operations are in different branches of the same gather, map or race.
 
     The branches of a `ctx.host` do not count, because the order of hosted operations is not known.

@@ -14,7 +14,7 @@ from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, shown_digest
 from osprotocol._lifecycle.eligibility import GROUP, check_quorum, identity, is_group
-from osprotocol._lifecycle.schema import from_type
+from osprotocol._lifecycle.schema import with_type_mark
 from osprotocol._values.attachments import with_files
 from osprotocol._values.json import encode
 from osprotocol._values.problems import find_problem
@@ -142,7 +142,7 @@ def input_request(
         prompt=prompt,
         payload=None,
         digest=shown_digest(prompt, encode(schema)),
-        schema=encode(from_type(schema)),
+        schema=encode(with_type_mark(schema)),
         timeout_ms=timeout_ms,
     )
 

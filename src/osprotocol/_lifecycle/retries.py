@@ -26,7 +26,7 @@ class FailureSeries(NamedTuple):
     last: FailedTry
 
 
-def retry_of(state: RunState) -> FailureSeries | None:
+def current_retry_of(state: RunState) -> FailureSeries | None:
     """Return since when a run has been retrying, and its last failed try; None if the run is not retrying."""
     match decode_or(state.retrying, list, []):
         # `state.epoch` is a value pattern, so a column with another epoch does not match.
@@ -35,13 +35,13 @@ def retry_of(state: RunState) -> FailureSeries | None:
     return None
 
 
-def note_failure(state: RunState, failed: FailedTry) -> None:
+def set_failed_try(state: RunState, failed: FailedTry) -> None:
     """Store a failed try as the run's latest, and keep the time at which the series of failures began."""
-    since, _ = retry_of(state) or (failed.at, None)
+    since, _ = current_retry_of(state) or (failed.at, None)
     state.retrying = encode([state.epoch, since, *failed])
 
 
-def note_steps(state: RunState, retrying: Sequence[FailedTry], entries: Sequence[Entry] = ()) -> None:
+def update_step_retries(state: RunState, retrying: Sequence[FailedTry], entries: Sequence[Entry] = ()) -> None:
     """Update the run's failed try from what an attempt reports with its records, or when it parks.
 
     Only progress ends a series of failures. So the column stays if `entries` has a failed step, or if the failure was
@@ -52,17 +52,17 @@ def note_steps(state: RunState, retrying: Sequence[FailedTry], entries: Sequence
         retrying: the failures of the steps that are retrying, of which the last is stored; empty if no step is.
         entries: the records that are being added.
     """
-    current, types = retry_of(state), {entry.type for entry in entries}
+    current, types = current_retry_of(state), {entry.type for entry in entries}
     attempt_lacks_progress = (
         current is not None and current.last.step is None and bool(types) and "step.completed" not in types
     )
     if retrying:
-        note_failure(state, retrying[-1])
+        set_failed_try(state, retrying[-1])
     elif not attempt_lacks_progress and "step.failed" not in types:
         state.retrying = None
 
 
-def claimed(stored: str, epoch: int) -> str | None:
+def retrying_after_claim(stored: str, epoch: int) -> str | None:
     """Return the column with the epoch of a new claim; None if it was not valid for the previous epoch."""
     head, _, rest = stored.partition(",")
     return f"[{epoch},{rest}" if head == f"[{epoch - 1}" else None
@@ -70,7 +70,7 @@ def claimed(stored: str, epoch: int) -> str | None:
 
 def retry_now(transition: Transition, command: RetryNow) -> None:
     """End the delay before the run's next attempt, and before the next try of each of its steps."""
-    state, current = transition.state, retry_of(transition.state)
+    state, current = transition.state, current_retry_of(transition.state)
     if state.is_final:
         raise transition.rejection("skip the retry delay")
     if state.pause_at is not None:
@@ -78,6 +78,6 @@ def retry_now(transition: Transition, command: RetryNow) -> None:
     if current is None and not (state.attempt and state.retry_at):
         raise transition.rejection("skip the retry delay", "it is not retrying")
     if current is not None:
-        note_failure(state, current.last._replace(until=min(current.last.until, transition.now - state.paused_us)))
+        set_failed_try(state, current.last._replace(until=min(current.last.until, transition.now - state.paused_us)))
     transition.set(retry_at=None)
     transition.wake(transition.emit(DELAY_SKIPPED, {"by": command.by}))

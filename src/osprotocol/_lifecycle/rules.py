@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from osprotocol._values.json import decode, encode, reads_stored
 
 
-class Handed(NamedTuple):
+class StoredDelegation(NamedTuple):
     """A delegation or a reassignment: one person's right to answer, passed to another person.
 
     Attributes:
@@ -48,7 +48,7 @@ class Rules(NamedTuple):
     escalate_to: tuple[str, ...] = ()
     escalate_at: int | None = None
     escalated: bool = False
-    handed: tuple[Handed, ...] = ()
+    handed: tuple[StoredDelegation, ...] = ()
     remind_ms: int | None = None
 
     @property
@@ -60,14 +60,14 @@ class Rules(NamedTuple):
 _DEFAULT = Rules()
 _DEFAULT_TEXT = "{}"
 _REASSIGNED = "\n"
-"""Appended to the stored `Handed.by` to mark a reassignment. Nobody can act under such a name.
+"""Appended to the stored `StoredDelegation.by` to mark a reassignment. Nobody can act under such a name.
 
 A separate field is not possible: workers of release 62416b8 reject further fields, but ignore this character when they
 compare names.
 """
 
 
-def text_of(rules: Rules) -> str:
+def encode_rules(rules: Rules) -> str:
     """Return the stored form of the rules: JSON of the fields that differ from their defaults."""
     fields = {name: value for name, value in rules._asdict().items() if value != getattr(_DEFAULT, name)}
     if rules.handed:
@@ -81,14 +81,14 @@ def text_of(rules: Rules) -> str:
 @lru_cache(maxsize=1_024)
 @reads_stored
 def parse_rules(text: str) -> Rules:
-    """Return the rules that `text_of` has stored."""
+    """Return the rules that `encode_rules` has stored."""
     if text == _DEFAULT_TEXT:
         return _DEFAULT
     fields: dict[str, Any] = {
         name: tuple(value) if isinstance(value, list) else value for name, value in decode(text).items()
     }
     fields["handed"] = tuple(
-        Handed(by.removesuffix(_REASSIGNED), to, reason, by.endswith(_REASSIGNED))
+        StoredDelegation(by.removesuffix(_REASSIGNED), to, reason, by.endswith(_REASSIGNED))
         for by, to, reason in fields.get("handed", ())
     )
     return Rules(**fields)

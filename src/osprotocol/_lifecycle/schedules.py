@@ -22,9 +22,9 @@ from osprotocol._lifecycle.ticks import Rule
 from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._values.json import decode, decode_or
 
-MISSED = 1_000
+MAX_COUNTED_MISSED_TICKS = 1_000
 """The most missed ticks that one call of `settle` counts."""
-LABEL, TICK = "schedule", "scheduled-at"
+SCHEDULE_LABEL, TICK_LABEL = "schedule", "scheduled-at"
 """The names of two labels of a scheduled run: the schedule's name, and the tick in ISO 8601 with milliseconds."""
 DECLARED = "schedule:declared"
 """The `Schedule.set_by` of a schedule that a workflow declares. A person who sets the schedule by hand replaces it."""
@@ -44,7 +44,7 @@ class Tick(NamedTuple):
     @property
     def run_id(self) -> str:
         """The id of the tick's run, which is the same whichever worker starts it."""
-        return derived_id(LABEL, self.schedule, str(self.at))
+        return derived_id(SCHEDULE_LABEL, self.schedule, str(self.at))
 
 
 @lru_cache(maxsize=1_024)
@@ -55,11 +55,11 @@ def tick_of(seed: str, labels: str) -> Tick | None:
     and so have the tick of their source.
     """
     # Searching the text first avoids parsing the labels of most runs.
-    if TICK not in labels:
+    if TICK_LABEL not in labels:
         return None
     try:
         by_name = RunLabels(decode(labels)).user
-        name, at = str(by_name[LABEL]), from_datetime(datetime.fromisoformat(by_name[TICK]))
+        name, at = str(by_name[SCHEDULE_LABEL]), from_datetime(datetime.fromisoformat(by_name[TICK_LABEL]))
     except (AttributeError, KeyError, TypeError, ValueError):
         return None
     # The ticks of an interval have microseconds, which the label lacks, so try each one.
@@ -122,7 +122,7 @@ class Schedule(NamedTuple):
 
     def settled(self, now: int) -> Schedule:
         """Return the schedule with all ticks up to `now` accounted for, and with its next tick."""
-        next_at = None if self.paused_at is not None else self.timing.next(now)
+        next_at = None if self.paused_at is not None else self.timing.next_tick(now)
         return self._replace(settled_at=now, next_at=next_at)
 
 
@@ -156,7 +156,7 @@ def ticks_for_trigger(schedule: Schedule, now: int) -> Iterator[Tick]:
     A tick has at most one run, so the instants at which the rule itself is due are left out.
     """
     for at in count(now - now % US_PER_MS, US_PER_MS):  # Labels and HTTP have only milliseconds.
-        if schedule.timing.next(at - 1) != at:
+        if schedule.timing.next_tick(at - 1) != at:
             yield Tick(schedule.name, at)
 
 
@@ -202,8 +202,8 @@ def settle(schedule: Schedule, now: int) -> tuple[Schedule, int | None]:
     if schedule.next_at is None or schedule.next_at > now:
         return schedule, None
     timing = schedule.timing
-    tick = timing.newest(schedule.settled_at, now)
+    tick = timing.last_tick(schedule.settled_at, now)
     if tick is None:  # The zone's rules may have changed since `next_at` was computed.
         return schedule.settled(now), None
-    missed = timing.passed(schedule.settled_at, tick, MISSED)
+    missed = timing.count_ticks(schedule.settled_at, tick, MAX_COUNTED_MISSED_TICKS)
     return schedule._replace(missed=schedule.missed + missed).settled(now), tick

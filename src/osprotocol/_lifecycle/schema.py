@@ -27,9 +27,9 @@ from osprotocol._lifecycle.schema_patterns import (
     Pattern,
     keyword_for,
 )
-from osprotocol._values.problems import MAX_LISTED, Problems, path_of, shortened
+from osprotocol._values.problems import MAX_LISTED, Problems, path_of, shorten_problems
 from osprotocol._values.samples import SAMPLE_LENGTH, Sample
-from osprotocol._values.schemas.reader import CONVERTED, DECIMAL, OTHER_NAMES, resolve
+from osprotocol._values.schemas.reader import CONVERTED, DECIMAL, OTHER_NAMES, resolve_reference
 
 if TYPE_CHECKING:
     from jsonschema_rs import Validator
@@ -44,14 +44,14 @@ _ANNOTATIONS: Final = (
 """The keywords that are removed before compiling, because they are not checked."""
 _DRAFTS: Final = ("draft-04", "draft-06", "draft-07", "draft/2019-09", "draft/2020-12")
 _TIMES: Final = ("date-time", "date", "time", "duration")
-_WORK: Final = 5_000_000
-"""The most applications of a subschema to a part of a value in one check, plus `_WORK_PER_PART` for each part."""
-_WORK_PER_PART: Final = 32
-_WORK_TO_EXPLAIN: Final = 100_000
+_MAX_WORK: Final = 5_000_000
+"""The most applications of a subschema to a part of a value in one check, plus `_MAX_WORK_PER_PART` for each part."""
+_MAX_WORK_PER_PART: Final = 32
+_MAX_WORK_TO_EXPLAIN: Final = 100_000
 """The limit on the work of listing what is wrong, which is much slower than finding that something is."""
-_MOST_COUNTED: Final = 1_000
+_MAX_COUNTED_PROBLEMS: Final = 1_000
 """The most problems that are collected for one value."""
-_MOST_REPAIRS: Final = 20
+_MAX_REPAIRS: Final = 20
 """The most attempts to compile a schema, each of which removes one invalid keyword."""
 
 
@@ -69,12 +69,12 @@ class _Compiled(NamedTuple):
     problems: Problems
 
 
-def from_type(schema: dict[str, Any]) -> dict[str, Any]:
+def with_type_mark(schema: dict[str, Any]) -> dict[str, Any]:
     """Return the schema of a Python type with the `FROM_TYPE` mark."""
     return {**schema, FROM_TYPE: True}
 
 
-def as_shown(schema: Any) -> Any:
+def without_type_mark(schema: Any) -> Any:
     """Return a stored schema without the `FROM_TYPE` mark."""
     return {key: value for key, value in schema.items() if key != FROM_TYPE} if isinstance(schema, dict) else schema
 
@@ -97,7 +97,7 @@ def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHO
     counts = [workload.at_depth(depth) for depth in range(len(sizes))]
     # Multiplying a tuple by this flag keeps its problem only for the strictest check.
     is_strict = strictness is Strictness.WHOLE
-    if _total(counts, sizes) > _WORK + _WORK_PER_PART * sum(sizes):
+    if _total_work(counts, sizes) > _MAX_WORK + _MAX_WORK_PER_PART * sum(sizes):
         return (("$", "takes too long to check against its schema; make the value or the schema simpler"),) * is_strict
     if validator.is_valid(value):
         return ()
@@ -108,35 +108,35 @@ def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHO
     # same mistake, the first rows show it.
     sample_problems = _problems_in_sample(value, validator, workload, strictness)
     if len(sample_problems) > MAX_LISTED or (sample_problems and not can_explain):
-        return shortened(sample_problems, is_complete=False)
+        return shorten_problems(sample_problems, is_complete=False)
     if not can_explain:
         return (("$", "does not fit its schema, and is too large to say where"),) * is_strict
-    problems = list(islice(problems_from(validator.iter_errors(value), strictness), _MOST_COUNTED))
-    return shortened(list(dict.fromkeys(problems)), is_complete=len(problems) < _MOST_COUNTED)
+    problems = list(islice(problems_from(validator.iter_errors(value), strictness), _MAX_COUNTED_PROBLEMS))
+    return shorten_problems(list(dict.fromkeys(problems)), is_complete=len(problems) < _MAX_COUNTED_PROBLEMS)
 
 
 def _problems_in_sample(value: Any, validator: Validator, workload: Workload, strictness: Strictness) -> Problems:
     """Return the problems in the first items of a value's long lists and objects; empty if it has no long ones."""
     sample = Sample(value, SAMPLE_LENGTH)
-    if not sample.cut_paths or not _can_explain(workload, sizes_by_depth(sample.value)):
+    if not sample.truncated_paths or not _can_explain(workload, sizes_by_depth(sample.value)):
         return ()
-    problems = problems_from(validator.iter_errors(sample.value), strictness, sample.cut_paths)
-    return tuple(dict.fromkeys(islice(problems, _MOST_COUNTED)))
+    problems = problems_from(validator.iter_errors(sample.value), strictness, sample.truncated_paths)
+    return tuple(dict.fromkeys(islice(problems, _MAX_COUNTED_PROBLEMS)))
 
 
 def _can_explain(workload: Workload, sizes: list[int]) -> bool:
     """Return whether listing the errors is cheap enough for a value with these `sizes_by_depth`."""
     counts = [workload.at_depth(depth) for depth in range(len(sizes))]
     # Each error holds a copy of its part with everything inside it, so each depth also counts the parts below it.
-    return _total(counts, list(accumulate(reversed(sizes)))[::-1]) <= _WORK_TO_EXPLAIN
+    return _total_work(counts, list(accumulate(reversed(sizes)))[::-1]) <= _MAX_WORK_TO_EXPLAIN
 
 
-def _total(counts: list[float], sizes: list[int]) -> float:
+def _total_work(counts: list[float], sizes: list[int]) -> float:
     """Return the estimated work: at each depth, the subschemas that apply to a part, times the number of parts."""
     return sum(count * size for count, size in zip(counts, sizes, strict=True))
 
 
-def problems_of(schema: Any) -> Problems:
+def problems_of_schema(schema: Any) -> Problems:
     """Return what is wrong with a JSON Schema itself, as (path, message) pairs; empty if it can be enforced."""
     if isinstance(schema, bool):
         return ()
@@ -170,7 +170,7 @@ def _compile(text: bytes, is_from_type: bool) -> _Compiled:
     # `_adapt` has removed "$schema". Restore a known draft, in its official spelling.
     if isinstance(draft, str) and (name := next((draft_name for draft_name in _DRAFTS if draft_name in draft), None)):
         root["$schema"] = f"{'https' if '/' in name else 'http'}://json-schema.org/{name}/schema"
-    for _ in range(_MOST_REPAIRS):
+    for _ in range(_MAX_REPAIRS):
         try:
             validator = jsonschema_rs.validator_for(
                 root,
@@ -181,7 +181,7 @@ def _compile(text: bytes, is_from_type: bool) -> _Compiled:
                 mask="it",
             )
         except jsonschema_rs.ValidationError as error:
-            dropped_path = _drop(root, error.instance_path)
+            dropped_path = _drop_keyword(root, error.instance_path)
             problems.append((path_of(tuple(dropped_path)), f"is not valid: {error.message}"))
             if not dropped_path:
                 break
@@ -196,7 +196,7 @@ def _compile(text: bytes, is_from_type: bool) -> _Compiled:
 def _drop_foreign_references(schema: Subschema, root: Subschema, path: str) -> list[tuple[str, str]]:
     """Remove dynamic references, and a ``$ref`` that does not point into `root`. Return a problem for each."""
     keywords: list[str] = [keyword for keyword in ("$dynamicRef", "$recursiveRef") if keyword in schema]
-    if "$ref" in schema and not isinstance(resolve(schema["$ref"], root), dict | bool):
+    if "$ref" in schema and not isinstance(resolve_reference(schema["$ref"], root), dict | bool):
         keywords.append("$ref")
     for keyword in keywords:
         del schema[keyword]
@@ -205,7 +205,7 @@ def _drop_foreign_references(schema: Subschema, root: Subschema, path: str) -> l
     ]
 
 
-def _drop(root: Subschema, steps: list[str | int]) -> list[str | int]:
+def _drop_keyword(root: Subschema, steps: list[str | int]) -> list[str | int]:
     """Remove the innermost keyword or field on a path into the schema, and return its path; empty if there is none."""
     node: Any = root
     innermost_dict, length = root, 0

@@ -69,7 +69,7 @@ _CONDITIONAL: Final = frozenset(
     ("then", "else", "dependentSchemas", "dependentRequired", "dependencies", "patternProperties", "propertyNames")
 )
 """The keywords whose subschemas apply only under a condition. Errors below them count only in a check of the whole."""
-_TRUE_OF_SAMPLES: Final = frozenset(("type", "anyOf", "additionalProperties"))
+_UNAFFECTED_BY_CUTS: Final = frozenset(("type", "anyOf", "additionalProperties"))
 """The keywords whose errors are real even in a sample: losing items cannot make a list or an object violate them."""
 _LAX: Final = {
     "integer": core_schema.int_schema,
@@ -108,7 +108,7 @@ def _may_come_from_cut(error: Error, path: str, cut_paths: Collection[str]) -> b
     if not _CONDITIONAL.isdisjoint(error.evaluation_path):
         return True
     has_cut = any(cut == path or cut.startswith((f"{path}.", f"{path}[")) for cut in cut_paths)
-    return has_cut and error.kind.name not in _TRUE_OF_SAMPLES
+    return has_cut and error.kind.name not in _UNAFFECTED_BY_CUTS
 
 
 def _problems(error: Error, path: str, strictness: Strictness, cut_paths: Collection[str]) -> Iterator[tuple[str, str]]:
@@ -165,13 +165,20 @@ def _is_converted(error: Error) -> bool:
     """Return whether pydantic accepts the value anyway: ``"5"`` is an `int`, and 0.1 + 0.2 is a multiple of 0.1."""
     name, facts, value = error.kind.name, error.kind.as_dict(), error.instance
     if name == "type":
-        return any(_read(_lax(type_name), value) is not None for type_name in facts["types"] if type_name in _LAX)
+        return any(
+            _converted_or_none(_lax(type_name), value) is not None for type_name in facts["types"] if type_name in _LAX
+        )
     if name in ("enum", "const"):
         options = facts["options"] if name == "enum" else [facts["expected_value"]]
-        return _read(_lax("number"), value) in [option for option in options if isinstance(option, int | float)]
+        return _converted_or_none(_lax("number"), value) in [
+            option for option in options if isinstance(option, int | float)
+        ]
     if name == "multipleOf" and facts["multiple_of"] <= sys.float_info.max:
         return (
-            _read(SchemaValidator(core_schema.float_schema(multiple_of=float(facts["multiple_of"]))), value) is not None
+            _converted_or_none(
+                SchemaValidator(core_schema.float_schema(multiple_of=float(facts["multiple_of"]))), value
+            )
+            is not None
         )
     return False
 
@@ -181,7 +188,7 @@ def _lax(name: str) -> SchemaValidator:
     return SchemaValidator(_LAX[name]())  # type: ignore[operator]
 
 
-def _read(validator: SchemaValidator, value: Any) -> Any:
+def _converted_or_none(validator: SchemaValidator, value: Any) -> Any:
     """Return the value as a pydantic validator converts it; None if the validator rejects it."""
     try:
         return validator.validate_json(to_json(value))

@@ -13,7 +13,7 @@ from copy import deepcopy
 from typing import Any, Final, TypeAlias
 
 from osprotocol._lifecycle.schema_patterns import BACKTRACKING_PATTERN
-from osprotocol._values.schemas.reader import resolve
+from osprotocol._values.schemas.reader import resolve_reference
 
 Subschema: TypeAlias = dict[str, Any]
 
@@ -32,7 +32,7 @@ _OPTIONS_PER_UNIT: Final = 64
 """This many options of an ``enum`` count as one unit of work."""
 _CHARACTERS_PER_UNIT: Final = 256
 """This many characters of strings count as one more part."""
-_MOST_ESTIMATES: Final = 100_000
+_MAX_ESTIMATES: Final = 100_000
 """Bounds the work of estimating itself. Beyond this many cached results, the estimate is infinite."""
 
 
@@ -54,7 +54,7 @@ def subschemas(root: Subschema) -> list[tuple[str, Subschema]]:
     # The list grows during the loop, which makes this a breadth-first search.
     for path, schema in entries:
         inner = [(path + step, child) for step, child in _children(schema, _ALL)]
-        if isinstance(target := resolve(schema.get("$ref"), root), dict):
+        if isinstance(target := resolve_reference(schema.get("$ref"), root), dict):
             inner.append(("$" + schema["$ref"][1:].replace("/", "."), target))
         for child_path, child in inner:
             if id(child) not in seen:
@@ -71,7 +71,7 @@ def moved_to(root: Mapping[str, Any], pointer: str) -> Subschema:
     """
     moved = deepcopy(dict(root))
     for _, schema in subschemas(moved):
-        if resolve(schema.get("$ref"), root) is not None and not schema["$ref"].startswith("#/$defs/"):
+        if resolve_reference(schema.get("$ref"), root) is not None and not schema["$ref"].startswith("#/$defs/"):
             schema["$ref"] = f"#{pointer}{schema['$ref'][1:]}"
     return moved
 
@@ -91,7 +91,7 @@ class Workload:
 
     def __init__(self, root: Subschema) -> None:
         self._root = root
-        self._known: dict[tuple[int, int], float] = {}
+        self._count_by_key: dict[tuple[int, int], float] = {}
 
     def at_depth(self, depth: int) -> float:
         """Return the estimate for one part at a depth; 0 is the value itself.
@@ -109,13 +109,13 @@ class Workload:
         `active` has the calls that are under way, to detect cycles.
         """
         key = id(schema), depth
-        if key in self._known:
-            return self._known[key]
-        if key in active or len(self._known) > _MOST_ESTIMATES:
+        if key in self._count_by_key:
+            return self._count_by_key[key]
+        if key in active or len(self._count_by_key) > _MAX_ESTIMATES:
             return math.inf
         active[key] = None
         in_place = [child for _, child in _children(schema, _IN_PLACE)]
-        if isinstance(target := resolve(schema.get("$ref"), self._root), dict):
+        if isinstance(target := resolve_reference(schema.get("$ref"), self._root), dict):
             in_place.append(target)
         count = sum((self._count(child, depth, active) for child in in_place), 0.0)
         if "unevaluatedProperties" in schema or "unevaluatedItems" in schema:
@@ -130,5 +130,5 @@ class Workload:
             count += max(exclusive_counts, default=0)
             count += sum(self._count(child, depth - 1, active) for _, child in _children(schema, _FOR_ANY_PART))
         del active[key]
-        self._known[key] = count
+        self._count_by_key[key] = count
         return count

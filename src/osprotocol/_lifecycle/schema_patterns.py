@@ -17,8 +17,8 @@ LINEAR_PATTERN: Final = "x-linearPattern"
 BACKTRACKING_PATTERN: Final = "x-backtrackingPattern"
 DECIMAL_PATTERN: Final = r"^[\s\d_+.eE-]+$|(?i:nan|inf)"
 """Matches every text that is a valid `Decimal`, and some others."""
-_BACKTRACKING_STEPS: Final = 10_000
-_BACKTRACKING_CHARACTERS: Final = 1_000
+_MAX_BACKTRACKING_STEPS: Final = 10_000
+_MAX_BACKTRACKING_CHARACTERS: Final = 1_000
 
 
 class Pattern:
@@ -32,8 +32,8 @@ class Pattern:
         """Raise `ValueError` if a string does not match, or is too long for backtracking. Other values pass."""
         if not isinstance(instance, str):
             return
-        if self._keyword == BACKTRACKING_PATTERN and len(instance) > _BACKTRACKING_CHARACTERS:
-            raise ValueError(f"must have at most {_BACKTRACKING_CHARACTERS} characters to match {self._pattern}")
+        if self._keyword == BACKTRACKING_PATTERN and len(instance) > _MAX_BACKTRACKING_CHARACTERS:
+            raise ValueError(f"must have at most {_MAX_BACKTRACKING_CHARACTERS} characters to match {self._pattern}")
         if not self._matches(instance):
             is_decimal = self._pattern == DECIMAL_PATTERN
             raise ValueError("must be a number such as 12.5" if is_decimal else f"must match {self._pattern}")
@@ -56,5 +56,5 @@ def _compile(pattern: str) -> tuple[str, Callable[[str], bool]]:
     except SchemaError:
         import jsonschema_rs
 
-        options = jsonschema_rs.FancyRegexOptions(backtrack_limit=_BACKTRACKING_STEPS)
+        options = jsonschema_rs.FancyRegexOptions(backtrack_limit=_MAX_BACKTRACKING_STEPS)
         return BACKTRACKING_PATTERN, jsonschema_rs.validator_for({"pattern": pattern}, pattern_options=options).is_valid

@@ -14,12 +14,12 @@ from osprotocol._lifecycle.edits import is_changed, payload_of
 from osprotocol._lifecycle.eligibility import required_approvals_of
 from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol._lifecycle.labels import RunLabels
-from osprotocol._lifecycle.retries import retry_of
+from osprotocol._lifecycle.retries import current_retry_of
 from osprotocol._lifecycle.rules import parse_rules
-from osprotocol._lifecycle.schema import as_shown
+from osprotocol._lifecycle.schema import without_type_mark
 from osprotocol._lifecycle.spending import account_of, is_for_budget
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._lifecycle.transition import timeout_at, timeout_left
+from osprotocol._lifecycle.transition import timeout_at, timeout_left_us
 from osprotocol._values.json import decode, reads_stored
 from osprotocol._values.type_metadata import has_metadata, metadata_of
 from osprotocol.errors import CorruptDatabaseError
@@ -43,7 +43,7 @@ DAMAGED = "its record in the database is damaged, so some fields are missing her
 ROLLBACK_PROGRESS = "rolling back its saga"
 
 
-def _moment(instant: int | None) -> datetime | None:
+def _datetime_or_none(instant: int | None) -> datetime | None:
     return None if instant is None else to_datetime(instant)
 
 
@@ -57,7 +57,7 @@ def waiting_on(state: RunState) -> tuple[Waiting, ...]:
             kind=cast(Any, request.kind),
             since=to_datetime(request.opened_at),
             who=_names(request.approvers),
-            until=_moment(request.expires_at),
+            until=_datetime_or_none(request.expires_at),
             request_id=request.id,
             settled=True,
             prompt=request.prompt,
@@ -88,7 +88,7 @@ def _names(text: str) -> tuple[str, ...]:
     return tuple(names)
 
 
-def readable_moment(instant: Any) -> datetime:
+def readable_datetime(instant: Any) -> datetime:
     """Return a stored instant as a datetime, or the start of 1970 if the value is damaged."""
     try:
         return to_datetime(instant)
@@ -117,7 +117,7 @@ def snapshot_of(
     error, origin = decode(state.error), decode(state.origin)
     account = account_of(state)
     labels = RunLabels(decode(state.labels))
-    times_out_at, left_us = (None, None) if state.is_final else (timeout_at(state), timeout_left(state))
+    times_out_at, left_us = (None, None) if state.is_final else (timeout_at(state), timeout_left_us(state))
     return RunSnapshot(
         id=state.id,
         workflow=state.workflow,
@@ -141,16 +141,16 @@ def snapshot_of(
         successor=state.successor or None,
         queue=state.queue,
         worker=worker,
-        timeout_at=_moment(times_out_at),
+        timeout_at=_datetime_or_none(times_out_at),
         timeout_left_ms=None if left_us is None else left_us // 1_000,
         spending=None if account.is_empty else Spending(**account._asdict()),
         stuck=stuck,
         retrying=None if state.retrying is None else retrying_of(state),
         created_at=to_datetime(state.created_at),
-        start_at=None if state.attempt or state.is_final else _moment(state.wake_at or state.retry_at),
-        started_at=_moment(state.started_at),
+        start_at=None if state.attempt or state.is_final else _datetime_or_none(state.wake_at or state.retry_at),
+        started_at=_datetime_or_none(state.started_at),
         updated_at=to_datetime(state.updated_at),
-        ended_at=_moment(state.ended_at),
+        ended_at=_datetime_or_none(state.ended_at),
         error=None if error is None else ErrorInfo(**error),
     )
 
@@ -158,7 +158,7 @@ def snapshot_of(
 @reads_stored
 def retrying_of(state: RunState) -> Retrying | None:
     """Return the public view of a run's last failed try; None if the run is not retrying, or is paused."""
-    if state.pause_at is not None or (current := retry_of(state)) is None:
+    if state.pause_at is not None or (current := current_retry_of(state)) is None:
         return None
     since, failed = current
     error = failed.data["error"]
@@ -171,7 +171,7 @@ def retrying_of(state: RunState) -> Retrying | None:
     )
 
 
-def reason_in(run_id: str, workflow: str, error: str | None) -> Reason:
+def failure_reason_of(run_id: str, workflow: str, error: str | None) -> Reason:
     """Return why a run failed, from its stored error. If that is damaged, the reason says so."""
     try:
         fields = decode(error)
@@ -189,9 +189,9 @@ def damaged_run(state: RunState) -> RunSnapshot:
         workflow=state.workflow,
         status=status if status in tuple(RunStatus) else RunStatus.AWAITING,
         event=event if isinstance(event, int) else 0,
-        created_at=readable_moment(state.created_at),
-        updated_at=readable_moment(state.updated_at),
-        ended_at=None if state.ended_at is None else readable_moment(state.ended_at),
+        created_at=readable_datetime(state.created_at),
+        updated_at=readable_datetime(state.updated_at),
+        ended_at=None if state.ended_at is None else readable_datetime(state.ended_at),
         damaged=DAMAGED,
     )
 
@@ -206,7 +206,7 @@ def damaged_request(state: RequestState, run_id: str, workflow: str) -> Request:
         status=cast(Any, state.status),
         prompt=state.prompt,
         digest=state.digest,
-        opened_at=readable_moment(state.opened_at),
+        opened_at=readable_datetime(state.opened_at),
         damaged=DAMAGED,
     )
 
@@ -227,21 +227,21 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
         original=decode(state.payload) if is_edited else None,
         digest=state.digest,
         revision=state.revision,
-        schema=None if state.schema is None else as_shown(decode(state.schema)),
+        schema=None if state.schema is None else without_type_mark(decode(state.schema)),
         approvers=tuple(decode(state.approvers)),
         not_by=rules.not_by,
         four_eyes=rules.four_eyes,
         started_by=rules.starters,
         escalate_to=() if rules.escalated else rules.escalate_to,
-        escalates_at=None if rules.escalated else _moment(rules.escalate_at),
+        escalates_at=None if rules.escalated else _datetime_or_none(rules.escalate_at),
         delegations=tuple(Delegation(**delegation._asdict()) for delegation in rules.handed) if rules.handed else (),
         required_approvals=required_approvals_of(state),
         reject_threshold=state.threshold,
         auto_approve_on_timeout=bool(state.auto_approve),
         channels=tuple(decode(state.channels)),
         opened_at=to_datetime(state.opened_at),
-        expires_at=_moment(state.expires_at),
-        closed_at=_moment(state.closed_at),
+        expires_at=_datetime_or_none(state.expires_at),
+        closed_at=_datetime_or_none(state.closed_at),
         responses=tuple(decode(state.responses)),
         answer=None if is_edited else answer,
         large=large,

@@ -15,7 +15,7 @@ from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 from osprotocol._lifecycle.commands import ChildSpent
-from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
+from osprotocol._lifecycle.policy import encode_policy, parse_policy, with_starters
 from osprotocol._lifecycle.state import Event, Followup, RequestState, RunState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import decode, reads_stored
@@ -43,25 +43,26 @@ class Account(NamedTuple):
         return not (self.usd or self.tokens) and self.budget_usd is self.budget_tokens is None
 
 
-class UsedUp(NamedTuple):
+class ExhaustedBudget(NamedTuple):
     """A budget that is used up.
 
     Attributes:
         run_id: the run whose budget it is.
         unit: ``usd`` or ``tokens``.
-        more: the increase to propose: the smallest multiple of the original budget that lets the run continue.
+        proposed_increase: the increase to propose: the smallest multiple of the original budget that lets the run
+            continue.
         text: a description of the spending, for people.
         is_final: a person has decided that nothing more is added.
     """
 
     run_id: str
     unit: str
-    more: float
+    proposed_increase: float
     text: str
     is_final: bool
 
 
-def amounts(usd: int, tokens: int) -> dict[str, float]:
+def spending_data(usd: int, tokens: int) -> dict[str, float]:
     """Return the data of an event about spending. `usd` is in billionths of a dollar."""
     return {"usd": usd / PARTS, "tokens": tokens}
 
@@ -78,13 +79,13 @@ def account_of(state: RunState) -> Account:
     )
 
 
-def is_limited(policy: str) -> bool:
+def is_under_budget(policy: str) -> bool:
     """Return whether a run with this stored policy is under a budget: its own, or that of an ancestor."""
     parsed = parse_policy(policy)
     return parsed.shares_budget or parsed.budget_usd is not None or parsed.budget_tokens is not None
 
 
-def used_up(state: RunState) -> UsedUp | None:
+def exhausted_budget_of(state: RunState) -> ExhaustedBudget | None:
     """Return the run's own budget if it is used up; otherwise None."""
     policy = parse_policy(state.policy)
     units = (
@@ -95,33 +96,33 @@ def used_up(state: RunState) -> UsedUp | None:
         if budget is not None and net_spent >= budget:
             increase = budget * (net_spent // budget)
             proposed = increase // parts_per_unit if increase % parts_per_unit == 0 else increase / parts_per_unit
-            return UsedUp(state.id, unit, proposed, spent_text(*account_of(state)), policy.is_budget_final)
+            return ExhaustedBudget(state.id, unit, proposed, spent_text(*account_of(state)), policy.is_budget_final)
     return None
 
 
-def count(state: RunState, events: Sequence[Event]) -> Sequence[Followup]:
+def add_spending(state: RunState, events: Sequence[Event]) -> Sequence[Followup]:
     """Add the spending in new events to the run's total, in place. Return the follow-up for its parent, if any."""
     if SPENT not in map(_TYPE, events):
         return ()
-    return _add(state, [decode(event.value) for event in events if event.type == SPENT])
+    return _add_to_total(state, [decode(event.value) for event in events if event.type == SPENT])
 
 
-def count_child(transition: Transition, command: ChildSpent) -> None:
+def add_child_spending(transition: Transition, command: ChildSpent) -> None:
     """Add what a child run has spent to its parent's total, and pass the amount on to the parent's parent."""
     if not transition.state.is_final:
         transition.emit(CHILD_SPENT, {"runId": command.child_id, **command.spent}, name=command.position)
-        transition.followups = [*transition.followups, *_add(transition.state, [command.spent])]
+        transition.followups = [*transition.followups, *_add_to_total(transition.state, [command.spent])]
 
 
-def _add(state: RunState, spent: Sequence[dict[str, Any]]) -> Sequence[Followup]:
+def _add_to_total(state: RunState, spent: Sequence[dict[str, Any]]) -> Sequence[Followup]:
     """Add amounts to the run's total, in place. Return the follow-up that reports their sum to its parent, if any."""
     policy = parse_policy(state.policy)
     usd, tokens = sum(round(amount["usd"] * PARTS) for amount in spent), sum(amount["tokens"] for amount in spent)
     total = policy._replace(spent_usd=policy.spent_usd + usd, spent_tokens=policy.spent_tokens + tokens)
-    state.policy = text_of(total)
+    state.policy = encode_policy(total)
     if state.parent is None:
         return ()
-    return (Followup("parent", ChildSpent(state.id, state.position or "", amounts(usd, tokens))),)
+    return (Followup("parent", ChildSpent(state.id, state.position or "", spending_data(usd, tokens))),)
 
 
 def is_for_budget(request: RequestState) -> bool:
@@ -140,22 +141,24 @@ def raise_budget(transition: Transition, request: RequestState, answer: float) -
         policy = policy._replace(added_usd=policy.added_usd + round(answer * PARTS))
     else:
         policy = policy._replace(added_tokens=policy.added_tokens + int(answer))
-    transition.set(policy=text_of(policy))
+    transition.set(policy=encode_policy(policy))
 
 
-def below(policy: str, parent_policy: str) -> str:
+def policy_for_child(policy: str, parent_policy: str) -> str:
     """Return the stored policy of a child run, marked as sharing a budget if the parent's policy is under one."""
-    return text_of(parse_policy(policy)._replace(shares_budget=True)) if is_limited(parent_policy) else policy
+    return (
+        encode_policy(parse_policy(policy)._replace(shares_budget=True)) if is_under_budget(parent_policy) else policy
+    )
 
 
-def continued(policy: str, source_policy: str) -> str:
+def policy_for_successor(policy: str, source_policy: str) -> str:
     """Return the stored policy of a retry or fork, with the spending and the starters of its source.
 
     What people have added to the budget is kept too, but a decision to add nothing more is not. For a fork, callers
     pass ``"{}"`` as `source_policy`, so its spending starts at zero.
     """
     source = parse_policy(source_policy)
-    text = text_of(
+    text = encode_policy(
         parse_policy(policy)._replace(
             spent_usd=source.spent_usd,
             spent_tokens=source.spent_tokens,

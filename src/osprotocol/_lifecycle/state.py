@@ -82,7 +82,7 @@ class RequestState(NamedTuple):
         return self.status == "open"
 
     @property
-    def holds(self) -> bool:
+    def holds_run(self) -> bool:
         """Whether the request keeps everything of its run from starting."""
         return self.position is None and self.status == "open"
 
@@ -238,7 +238,7 @@ class RunState:
         duplicate.__dict__ = {**self.__dict__}  # Copies all attributes at once, without calling `__init__`.
         return duplicate
 
-    def but(self, **fields: Any) -> RunState:
+    def replace(self, **fields: Any) -> RunState:
         """Return a copy with other values in the given fields."""
         changed = self.copy()
         changed.__dict__.update(fields)
@@ -282,10 +282,10 @@ class RunState:
     @property
     def is_copied(self) -> bool:
         """Whether the current chapter began in another run, of which this run is a retry or fork."""
-        return self.origin is not None and self.chapter <= _COPIED
+        return self.origin is not None and self.chapter <= _COPIED_CHAPTER_EVENT
 
     @property
-    def root_of_keys(self) -> str:
+    def key_root_id(self) -> str:
         """The id of the run on which the idempotency keys of this run's steps are based, apart from chapters.
 
         A retry of failed work keeps the keys of its source, so that external services recognize the calls. A run that
@@ -294,26 +294,26 @@ class RunState:
         return self.id if self.origin is None else str(decode(self.origin).get("keys", self.id))
 
     @property
-    def root_of_chapter(self) -> str | None:
+    def chapter_seed(self) -> str | None:
         """The seed of the random values in a later chapter, such as ``RUN@57``; None in the first chapter.
 
         Each chapter uses the same positions again, so it needs a seed of its own. A copied chapter keeps its source's.
         """
         if self.chapter == 1:
             return None
-        if self.chapter == _COPIED and self.origin is not None:
+        if self.chapter == _COPIED_CHAPTER_EVENT and self.origin is not None:
             return str(decode(self.origin)["chapter"])
         return f"{self.id}@{self.chapter}"
 
     @property
-    def root_of_steps(self) -> str:
+    def step_key_prefix(self) -> str:
         """The prefix of the idempotency keys of the run's steps, which have the form ``PREFIX:POSITION``."""
-        if self.chapter == _COPIED and self.origin is not None:
+        if self.chapter == _COPIED_CHAPTER_EVENT and self.origin is not None:
             return str(decode(self.origin).get("steps", self.id))
-        return self.root_of_chapter or self.root_of_keys
+        return self.chapter_seed or self.key_root_id
 
     @property
-    def length(self) -> int:
+    def chapter_length(self) -> int:
         """The number of events in the current chapter."""
         return self.event - self.chapter + 1
 
@@ -389,21 +389,21 @@ DELETE_EVERY_US = 5_000_000
 """Runs with ``keep`` are deleted in batches, at multiples of this. Each stays at least this long, for clients that wait
 for it."""
 _new = object.__new__
-made_of = tuple.__new__
+new_named_tuple = tuple.__new__
 """Builds a named tuple from all its fields, three times as fast as calling its class. Used where every command
 passes."""
 _BARE_DIGEST_CHARACTERS = 64
 """The length of an input digest of the first release. Later releases put a prefix before the SHA-256."""
-_COPIED = 2
+_COPIED_CHAPTER_EVENT = 2
 """The `RunState.chapter` of a retry or fork that begins in a later chapter: its second event is the copied start of
 that chapter."""
 
 
-def reader_of(columns: Sequence[str]) -> Callable[[RunState], tuple[Any, ...]]:
+def column_getter(columns: Sequence[str]) -> Callable[[RunState], tuple[Any, ...]]:
     """Return a function that reads the given columns from a `RunState`, as a tuple."""
     read = itemgetter(*columns)
     return lambda state: read(state.__dict__)
 
 
-row_of = reader_of(RUN_COLUMNS)
+row_of = column_getter(RUN_COLUMNS)
 """Returns the values of a run's row in ``runs``, in the order of `RUN_COLUMNS`."""

@@ -29,13 +29,13 @@ class LimitedCall(NamedTuple):
     Attributes:
         step: the name of the step.
         limit: the name of the limit.
-        line: the name of its queue, from `line_of`.
+        queue: the name of its queue, from `step_queue_name`.
     """
 
     position: str
     step: str
     limit: str
-    line: str
+    queue: str
     quota: Quota
 
 
@@ -67,7 +67,7 @@ class StepSlot(NamedTuple):
         return SlotKey(self.run, self.epoch, self.number)
 
 
-class Declaration(NamedTuple):
+class DeclaredLimit(NamedTuple):
     """The limit that a worker's code declares for a step. A deploy may change it while tries are waiting.
 
     `has_key` says whether the limit has a ``key``, and so a separate queue for each value of that key.
@@ -79,7 +79,7 @@ class Declaration(NamedTuple):
     quota: Quota
 
 
-def line_of(limit: str, key: str | None) -> str:
+def step_queue_name(limit: str, key: str | None) -> str:
     """Return the name of the queue for a limit and key. The key may be a secret, so the name has only its digest."""
     key_digest = None if key is None else digest(key.encode(errors="surrogatepass"))[:DIGEST_CHARACTERS]
     return encode(["step", limit, key_digest])

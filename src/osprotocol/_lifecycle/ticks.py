@@ -19,7 +19,7 @@ from osprotocol._foundation.durations import read_duration
 from osprotocol._lifecycle.cron import plain_fields
 from osprotocol.errors import InvalidOptionError
 
-_NAMED = {
+_CRON_BY_NAME = {
     "@hourly": "0 * * * *",
     "@daily": "0 0 * * *",
     "@midnight": "0 0 * * *",
@@ -29,9 +29,9 @@ _NAMED = {
     "@annually": "0 0 1 1 *",
 }
 _EVERY = "every "
-_FIELDS = 5
+_CRON_FIELD_COUNT = 5
 _LOOK_BACK_US = 60 * US_PER_S
-"""The first window in which `Rule.newest` searches."""
+"""The first window in which `Rule.last_tick` searches."""
 
 
 class Rule(NamedTuple):
@@ -47,7 +47,7 @@ class Rule(NamedTuple):
     zone: str
     since: int
 
-    def after(self, instant: int) -> Iterator[int]:
+    def ticks_after(self, instant: int) -> Iterator[int]:
         """Yield the ticks after an instant, in order. There is usually no end."""
         if self.text.startswith(_EVERY):
             interval_us = int(self.text.removeprefix(_EVERY)) * US_PER_S
@@ -58,30 +58,32 @@ class Rule(NamedTuple):
         from cronsim import CronSim  # Imported here, so that only processes with schedules pay for it.
 
         last = instant
-        for moment in CronSim(_NAMED.get(self.text, self.text), to_datetime(instant).astimezone(zone_named(self.zone))):
+        for moment in CronSim(
+            _CRON_BY_NAME.get(self.text, self.text), to_datetime(instant).astimezone(zone_named(self.zone))
+        ):
             tick = from_datetime(moment)
             if tick > last:  # When the clocks go back and an hour repeats, cronsim may return an instant in the past.
                 yield tick
                 last = tick
 
-    def next(self, instant: int) -> int | None:
+    def next_tick(self, instant: int) -> int | None:
         """Return the first tick after an instant; None if there is none."""
-        return next(self.after(instant), None)
+        return next(self.ticks_after(instant), None)
 
-    def newest(self, after: int, until: int) -> int | None:
+    def last_tick(self, after: int, until: int) -> int | None:
         """Return the last tick that is later than `after` and no later than `until`; None if there is none."""
         # Search backward in a window that doubles, so that a long gap does not require listing all its ticks.
         window_us = _LOOK_BACK_US
         while True:
             start = max(after, until - window_us)
-            ticks = list(takewhile(lambda tick: tick <= until, self.after(start)))
+            ticks = list(takewhile(lambda tick: tick <= until, self.ticks_after(start)))
             if ticks or start == after:
                 return ticks[-1] if ticks else None
             window_us *= 2
 
-    def passed(self, after: int, before: int, limit: int) -> int:
+    def count_ticks(self, after: int, before: int, limit: int) -> int:
         """Return the number of ticks strictly between two instants, counting no further than `limit`."""
-        return sum(1 for _ in islice(takewhile(lambda tick: tick < before, self.after(after)), limit))
+        return sum(1 for _ in islice(takewhile(lambda tick: tick < before, self.ticks_after(after)), limit))
 
 
 @lru_cache(maxsize=64)
@@ -153,19 +155,21 @@ def check_rule(text: str, zone: str, now: int) -> Rule:
         if not int(text.removeprefix(_EVERY)):
             raise InvalidOptionError("rule", "the shortest rule is 'every 1', once a second")
         return Rule(text, zone, now)
-    field_count = len(_NAMED.get(text, text).split())
-    if field_count == _FIELDS + 1:
+    field_count = len(_CRON_BY_NAME.get(text, text).split())
+    if field_count == _CRON_FIELD_COUNT + 1:
         raise InvalidOptionError(
             "rule", f"{text!r} has six fields, but cron rules have five; for seconds, use a timedelta or 'every 30'"
         )
     rule = Rule(text, zone, now)
     try:
-        if field_count == _FIELDS and rule.next(now) is not None:
+        if field_count == _CRON_FIELD_COUNT and rule.next_tick(now) is not None:
             return rule
     except CronSimError as error:
         raise InvalidOptionError("rule", f"{text!r} is not a cron rule: {error}") from None
     problem = (
-        "never matches a date" if field_count == _FIELDS else "must have five cron fields, such as '0 9 * * MON-FRI'"
+        "never matches a date"
+        if field_count == _CRON_FIELD_COUNT
+        else "must have five cron fields, such as '0 9 * * MON-FRI'"
     )
     raise InvalidOptionError("rule", f"{text!r} {problem}")
 
@@ -173,4 +177,4 @@ def check_rule(text: str, zone: str, now: int) -> Rule:
 def ticks_between(rule: Rule, start: datetime, end: datetime) -> Iterator[int]:
     """Return an iterator over the ticks from `start` to `end`, both included."""
     until = from_datetime(end)
-    return takewhile(lambda tick: tick <= until, rule.after(from_datetime(start) - 1))
+    return takewhile(lambda tick: tick <= until, rule.ticks_after(from_datetime(start) - 1))

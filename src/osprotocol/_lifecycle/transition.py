@@ -14,15 +14,15 @@ from typing import Any
 from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle.active_clock import update_active_clock
 from osprotocol._lifecycle.commands import Cancel, ChildChanged
-from osprotocol._lifecycle.holds import STORED_HOLDS, hold_on
+from osprotocol._lifecycle.holds import STORED_HOLDS, hold_reason_of
 from osprotocol._lifecycle.policy import Policy, parse_policy
 from osprotocol._lifecycle.rules import escalates_at
-from osprotocol._lifecycle.state import Decision, Event, Followup, RequestState, RunState, made_of
+from osprotocol._lifecycle.state import Decision, Event, Followup, RequestState, RunState, new_named_tuple
 from osprotocol._values.json import encode
 from osprotocol.errors import FencedError, InvalidTransitionError
 from osprotocol.protocol.run import RunStatus
 
-_ANSWERS = ("request.closed", "child.ended", "step.woken")
+_WAIT_ENDING_EVENTS = ("request.closed", "child.ended", "step.woken")
 """The events that end a wait. A run that they wake is claimed before newer runs."""
 
 
@@ -98,14 +98,14 @@ class Transition:
         if value is not None:
             text = encode(value)
         at = at or self.now
-        self.events.append(made_of(Event, (number, at, type, status, position, name, digest, None, text, None)))
+        self.events.append(new_named_tuple(Event, (number, at, type, status, position, name, digest, None, text, None)))
         return number
 
-    def follow(self, target: str, command: Any) -> None:
+    def add_followup(self, target: str, command: Any) -> None:
         """Add a follow-up command for the `target`, which is ``parent`` or ``children``."""
         self.followups = [*self.followups, Followup(target, command)]
 
-    def put(self, request: RequestState) -> None:
+    def put_request(self, request: RequestState) -> None:
         """Store a new or changed request.
 
         A closed request stays in `state.requests`, for the code that waits for it, until another request changes.
@@ -118,7 +118,7 @@ class Transition:
         """Cancel the open requests, or only those at `position`, except for the requests in `keep`."""
         for request in self.state.requests:
             if request.is_open and position in (None, request.position) and request not in keep:
-                self.put(request._replace(status="cancelled", closed_at=self.now))
+                self.put_request(request._replace(status="cancelled", closed_at=self.now))
                 data = {"requestId": request.id, "outcome": "cancelled"}
                 self.emit("request.closed", data, request.position, request.kind)
 
@@ -179,7 +179,7 @@ class Transition:
         self.emit(type, value, status=status, text=text)
         if state.children_moving or state.children_waiting:
             reason = f"the parent run ended {status.value}"
-            self.follow("children", Cancel(f"run:{state.id}", reason, None, following=True))
+            self.add_followup("children", Cancel(f"run:{state.id}", reason, None, following=True))
         # The attempt may still be executing, so its epoch ends with the run.
         if state.executing and status is RunStatus.CANCELLED:
             state.epoch += 1
@@ -211,14 +211,14 @@ class Transition:
         state.updated_at = self.now
         if state.parent is not None:
             self._notify_parent(state)
-        return made_of(Decision, (state, self.events, self.requests, self.followups, self.reply, self.error))
+        return new_named_tuple(Decision, (state, self.events, self.requests, self.followups, self.reply, self.error))
 
     def _derive_unfinished(self) -> None:
         """Derive the status of a run that has not ended, whether a worker may claim it, and its next timer."""
         state = self.state
         if state.pause_at is not None:
             self._settle_pause()
-        is_held = hold_on(state) in STORED_HOLDS
+        is_held = hold_reason_of(state) in STORED_HOLDS
         is_in_memory = state.owner is not None
         if is_in_memory and state.wake and not is_held:
             state.executing = True  # The attempt in memory continues without sending a command.
@@ -234,7 +234,7 @@ class Transition:
         elif not state.ready_at:
             # An answered run is queued by its creation time. One microsecond less puts it before the runs that were
             # created with it, and shows the metrics that this is not when its wait began.
-            state.ready_at = (state.created_at - 1 if self._is_answered() else self.now) - state.head_start
+            state.ready_at = (state.created_at - 1 if self._is_woken_by_answer() else self.now) - state.head_start
         state.due_at = _due_at(state, is_held)
 
     def _settle_pause(self) -> None:
@@ -246,11 +246,11 @@ class Transition:
         if not self.events or self.events[-1].type != "run.paused":
             self.emit("run.pause-settled")
 
-    def _is_answered(self) -> bool:
+    def _is_woken_by_answer(self) -> bool:
         """Return whether an answer, a child's end or a step's turn under a limit is what has made the run ready."""
         state = self.state
         return any(
-            (event.type in _ANSWERS and (event.number == state.wake or not state.attempt))
+            (event.type in _WAIT_ENDING_EVENTS and (event.number == state.wake or not state.attempt))
             or (event.type == "run.parked" and 0 < state.wake < event.number)  # the answer came while it was parking
             for event in self.events
         )
@@ -260,14 +260,14 @@ class Transition:
         if not self.events or self.events[-1].status is not None:
             self.emit("run.status")
         last = self.events[-1]
-        self.events[-1] = made_of(Event, (last.number, last.at, last.type, status, *last[4:]))
+        self.events[-1] = new_named_tuple(Event, (last.number, last.at, last.type, status, *last[4:]))
 
     def _notify_parent(self, state: RunState) -> None:
         """Add a `ChildChanged` for the parent if the run's `child_category` has changed."""
         before, after = child_category(self.before), child_category(state)
         if before != after:
             command = ChildChanged(state.id, state.position or "", before, after, state.cancel == "cancelling")
-            self.follow("parent", command)
+            self.add_followup("parent", command)
 
 
 def _status(state: RunState, is_held: bool) -> RunStatus:
@@ -319,7 +319,7 @@ def is_out_of_time(state: RunState, now: int) -> bool:
     return deadline is not None and deadline <= now and parse_policy(state.policy).on_timeout != "continue"
 
 
-def timeout_left(state: RunState) -> int | None:
+def timeout_left_us(state: RunState) -> int | None:
     """Return the microseconds left of the attempt's timeout while its active clock is stopped; otherwise None."""
     policy = parse_policy(state.policy)
     if policy.timeout_ms is None or state.timed_out or state.attempt_at is None or state.is_final:

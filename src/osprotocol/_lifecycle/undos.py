@@ -17,7 +17,7 @@ from osprotocol._lifecycle.state import Event
 from osprotocol._values.json import decode_or
 
 ROLLBACK_EDGES: Final = (saga_records.ROLLING_BACK, saga_records.ROLLED_BACK)
-"""The only event types that `Undos.is_undo` and `Undos.is_rolled_back` need to have read."""
+"""The only event types that `UndoTracker.is_undo` and `UndoTracker.is_rolled_back` need to have read."""
 _WITH_DATA: Final = (saga_records.UNDO_REGISTERED, saga_records.ROLLED_BACK)
 
 
@@ -29,7 +29,7 @@ class Undo(NamedTuple):
     name: str
 
 
-class Undos:
+class UndoTracker:
     """The state of a run's undos, built by reading the events of one chapter in order.
 
     Events may be missing, since some views read only a part of the journal.
@@ -75,7 +75,7 @@ class Undos:
             case saga_records.UNDO_REGISTERED:
                 self._owed_by_block.setdefault(str(data.get("saga")), []).append(Undo(number, position, name))
             case saga_records.COMPLETED:
-                self._hand_outward(group_of(position))
+                self._move_to_outer_block(group_of(position))
             case saga_records.ROLLING_BACK:
                 self._begin_rollback(_branch_of(position))
             case saga_records.ROLLED_BACK:
@@ -86,7 +86,7 @@ class Undos:
                 pass
         return []
 
-    def _hand_outward(self, block: str) -> None:
+    def _move_to_outer_block(self, block: str) -> None:
         """Move the undos of a completed block to the block around it, whose rollback would run them too."""
         undos = self._owed_by_block.pop(block, [])
         outer = next((group for group in groups_around(block) if group in self._owed_by_block), None)

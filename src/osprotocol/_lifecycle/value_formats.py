@@ -47,9 +47,9 @@ def _has_lookalikes(schema: str) -> bool:
     """
     root = decode(schema)
     definition_by_ref = {f"#/$defs/{name}": definition for name, definition in root.get("$defs", {}).items()}
-    for union in _under("anyOf", root):
+    for union in _values_under("anyOf", root):
         for first, later in combinations(
-            [definition_by_ref.get(ref, {}) for ref in dict.fromkeys(_under("$ref", union))], 2
+            [definition_by_ref.get(ref, {}) for ref in dict.fromkeys(_values_under("$ref", union))], 2
         ):
             first_fields, later_fields = first.get("properties", {}), later.get("properties")
             if (
@@ -64,9 +64,9 @@ def _has_lookalikes(schema: str) -> bool:
     return False
 
 
-def _under(key: str, part: Any) -> Iterator[Any]:
+def _values_under(key: str, part: Any) -> Iterator[Any]:
     """Yield every value that is stored under `key`, at any depth of some JSON data."""
     if isinstance(part, dict) and key in part:
         yield part[key]
     for inner in part.values() if isinstance(part, dict) else part if isinstance(part, list) else ():
-        yield from _under(key, inner)
+        yield from _values_under(key, inner)

@@ -1,8 +1,8 @@
 """The handlers that answer, delegate, escalate, expire and reopen requests.
 
 Each person has one vote, and of two concurrent answers the first to commit wins. Most handlers begin with
-`_ready_to_answer`, and check the person's *voter slot*, their right to give one answer (see `eligibility.py`). `close`
-then wakes the run. The reply of these commands is the request's new state.
+`_answerable_request`, and check the person's *voter slot*, their right to give one answer (see `eligibility.py`).
+`close` then wakes the run. The reply of these commands is the request's new state.
 
 A *gate* is a request that was opened from outside the run's code. An *attention request* asks an operator about a
 problem. An *interrupt* is an input request from a graph that also accepts approve and reject.
@@ -22,9 +22,9 @@ from osprotocol._lifecycle.commands import (
     Delegate,
     Deliver,
     Reassign,
-    Reconsider,
-    RefuseAnswer,
+    RejectAnswer,
     Respond,
+    TryNewCode,
     Vote,
 )
 from osprotocol._lifecycle.eligibility import (
@@ -41,20 +41,20 @@ from osprotocol._lifecycle.eligibility import (
 )
 from osprotocol._lifecycle.eligibility import identity as identity
 from osprotocol._lifecycle.formats import tried_codes
-from osprotocol._lifecycle.holds import RESTORED, attention_for, is_undo_request, meant_by
+from osprotocol._lifecycle.holds import RESTORED, attention_for, is_undo_request, request_ids_meant_by
 from osprotocol._lifecycle.interrupts import AnyRequest, counts_as, open_requests_for
 from osprotocol._lifecycle.notices import (
     with_problem,
 )
-from osprotocol._lifecycle.pauses import pass_down
+from osprotocol._lifecycle.pauses import propagate_pause
 from osprotocol._lifecycle.policy import with_starters
-from osprotocol._lifecycle.rules import Handed, escalates_at, parse_rules, text_of
+from osprotocol._lifecycle.rules import StoredDelegation, encode_rules, escalates_at, parse_rules
 from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import Large, is_large, placeholder_for
+from osprotocol._values.large import LoadedRecord, is_large, placeholder_for
 from osprotocol._values.schemas.durations import with_iso_durations
 from osprotocol._values.type_metadata import has_metadata, metadata_of
 from osprotocol.errors import (
@@ -117,7 +117,9 @@ def check_not_decided(run_id: str, is_final: bool, request_id: str, status: str,
         raise RequestClosedError(run_id, request_id, status, decided_by(status, answered))
 
 
-def ambiguity(run_id: str, candidates: Sequence[AnyRequest], kinds: tuple[str, ...]) -> AmbiguousRequestError:
+def ambiguous_request_error(
+    run_id: str, candidates: Sequence[AnyRequest], kinds: tuple[str, ...]
+) -> AmbiguousRequestError:
     """Return the error for an answer that names no request, and may be meant for any of several `candidates`."""
     kind = kinds[0] if candidates[0].kind in kinds else candidates[0].kind
     return AmbiguousRequestError(run_id, "", kind, tuple(request.id for request in candidates))
@@ -129,7 +131,7 @@ def _find_request(transition: Transition, request_id: str | None, kinds: tuple[s
     if request_id is None:
         candidates = open_requests_for(state.requests, kinds)
         if len(candidates) > 1:
-            raise ambiguity(state.id, candidates, kinds)
+            raise ambiguous_request_error(state.id, candidates, kinds)
         if not candidates:
             if state.is_final:
                 raise transition.rejection(f"answer its {kind}")
@@ -143,7 +145,7 @@ def _find_request(transition: Transition, request_id: str | None, kinds: tuple[s
     raise RequestNotFoundError(state.id, request_id, kind)
 
 
-def _ready_to_answer(
+def _answerable_request(
     transition: Transition, command: _Answer, kinds: tuple[str, ...], seen: str | None = None
 ) -> tuple[RequestState, str] | None:
     """Find the request that a command is for, check that it can be answered, and return it with the actor's key.
@@ -221,7 +223,7 @@ def _vote_on_interrupt(transition: Transition, interrupt: RequestState, command:
     if has_answered and interrupt.answer == answer:
         transition.reply = interrupt
         return
-    if _ready_to_answer(transition, command, ("approval",), command.seen) is None:
+    if _answerable_request(transition, command, ("approval",), command.seen) is None:
         return
     request = escalate_if_due(transition, interrupt)
     slot = _voter_slot(transition, request, command)
@@ -232,15 +234,17 @@ def _vote_on_interrupt(transition: Transition, interrupt: RequestState, command:
 
 def _vote_on_approval(transition: Transition, approval: RequestState, command: Vote) -> None:
     """Record a vote, with its edit of the payload if it has one, and close the approval if the votes decide it."""
-    command = edits.with_current_fields(approval, command)
+    command = edits.without_stale_fields(approval, command)
     version = edits.version_meant(approval, command)
-    ready = _ready_to_answer(transition, command, ("approval",), version)
+    ready = _answerable_request(transition, command, ("approval",), version)
     if ready is None:
         return
     request, person = ready
     if command.channel is not None and command.channel not in decode(request.channels):
         raise ChannelNotAllowedError(transition.state.id, request.id, command.channel)
-    edited_payload = None if command.value is None or edits.is_shown(request, command.value) else command.value
+    edited_payload = (
+        None if command.value is None or edits.is_current_payload(request, command.value) else command.value
+    )
     if edited_payload is None and _has_voted(transition, request, person, command):
         transition.reply = request
         return
@@ -262,7 +266,7 @@ def _vote_on_approval(transition: Transition, approval: RequestState, command: V
     if verdict is not None:
         close(transition, request, verdict, data)
     else:
-        transition.put(request)
+        transition.put_request(request)
         transition.emit("request.voted", data, request.position, request.kind)
         transition.reply = request
 
@@ -287,7 +291,7 @@ def _edit_payload(transition: Transition, request: RequestState, command: Vote, 
     if not request.is_open:
         voters = [response["by"] for response in decode(request.responses)]
         raise RequestClosedError(transition.state.id, request.id, request.status, decided_by(request.status, voters))
-    request = edits.change_to(request, value)
+    request = edits.with_edit(request, value)
     if command.eligibility.is_alone and edits.is_changed(request):
         problem = (
             "with four_eyes another person must approve a change, and nobody else can; approve or reject it as it is"
@@ -307,11 +311,11 @@ def respond(transition: Transition, command: Respond) -> None:
             for candidate in transition.state.requests
             if candidate.is_open and candidate.kind in ("input", "attention")
         ]
-        request_ids = meant_by(
+        request_ids = request_ids_meant_by(
             decode(command.answer), {candidate.id: decode(candidate.payload) for candidate in candidates}
         )
         command = command._replace(request_id=request_ids[0] if len(request_ids) == 1 else None)
-    ready = _ready_to_answer(transition, command, ("input", "attention"), command.seen)
+    ready = _answerable_request(transition, command, ("input", "attention"), command.seen)
     if ready is None:
         return
     request = escalate_if_due(transition, ready[0])
@@ -359,7 +363,7 @@ def _checked_answer(transition: Transition, request: RequestState, schema_json: 
 
 def deliver(transition: Transition, command: Deliver) -> None:
     """Deliver a message to the request that waits for it, unless that request has expired."""
-    ready = _ready_to_answer(transition, command, ("message",))
+    ready = _answerable_request(transition, command, ("message",))
     if ready is not None:
         response = _response_record(transition, VoterSlot(command.by), command.by, None, None)
         arrival = command.sent
@@ -369,7 +373,7 @@ def deliver(transition: Transition, command: Deliver) -> None:
 
 def delegate(transition: Transition, command: Delegate) -> None:
     """Let another person answer on an approver's behalf. This replaces the approver's earlier delegation, if any."""
-    ready = _ready_to_answer(transition, command, ("approval", "input"))
+    ready = _answerable_request(transition, command, ("approval", "input"))
     if ready is None:
         return
     request, person = ready
@@ -396,14 +400,14 @@ def delegate(transition: Transition, command: Delegate) -> None:
     )
     # The delegate must be neither excluded nor able to answer already, since each person answers only once. Being
     # somebody's deputy does not count here.
-    without_delegation = request._replace(rules=text_of(rules._replace(handed=other_delegations)))
+    without_delegation = request._replace(rules=encode_rules(rules._replace(handed=other_delegations)))
     target_slot = voter_slot_of(without_delegation, command.to, command.eligibility._replace(deputy_for=frozenset()))
     if target_slot is not DenialReason.NOT_NAMED or delegate_key == person:
         why = target_slot.value if isinstance(target_slot, DenialReason) else "may answer this already"
         raise InvalidOptionError("to", "must be another person" if delegate_key == person else f"{command.to} {why}")
-    delegations = (*other_delegations, Handed(command.by, command.to, command.reason))
-    request = request._replace(rules=text_of(rules._replace(handed=delegations)))
-    transition.put(request)
+    delegations = (*other_delegations, StoredDelegation(command.by, command.to, command.reason))
+    request = request._replace(rules=encode_rules(rules._replace(handed=delegations)))
+    transition.put_request(request)
     data = {"requestId": request.id, "by": command.by, "to": command.to, "reason": command.reason}
     transition.emit("request.delegated", data, request.position, request.kind)
     transition.reply = request
@@ -411,7 +415,7 @@ def delegate(transition: Transition, command: Delegate) -> None:
 
 def reassign(transition: Transition, command: Reassign) -> None:
     """Move an approver's slot to another person. Stored as a delegation, so the approvers still match the code."""
-    ready = _ready_to_answer(transition, command, ("approval", "input"))
+    ready = _answerable_request(transition, command, ("approval", "input"))
     if ready is None:
         return
     request, key = ready[0], command.eligibility.key
@@ -438,7 +442,7 @@ def reassign(transition: Transition, command: Reassign) -> None:
         why = "" if slot is DenialReason.NOT_NAMED else slot.value
         raise NotAnApproverError(transition.state.id, request.id, command.old, tuple(decode(request.approvers)), why)
 
-    def is_replaced(delegation: Handed) -> bool:
+    def is_replaced(delegation: StoredDelegation) -> bool:
         return (
             identity(delegation.by) == identity(slot.name)
             if delegation.reassigned
@@ -447,7 +451,7 @@ def reassign(transition: Transition, command: Reassign) -> None:
 
     delegations = tuple(delegation for delegation in rules.handed if not is_replaced(delegation))
     if key(slot.name) != key(command.to):  # Otherwise the slot returns to the approver whom the request names.
-        without_delegation = request._replace(rules=text_of(rules._replace(handed=delegations)))
+        without_delegation = request._replace(rules=encode_rules(rules._replace(handed=delegations)))
         target_slot = voter_slot_of(
             without_delegation, command.to, command.eligibility._replace(deputy_for=frozenset())
         )
@@ -458,9 +462,9 @@ def reassign(transition: Transition, command: Reassign) -> None:
                 else "may answer this already, and has only one answer"
             )
             raise InvalidOptionError("to", f"{command.to} {why}")
-        delegations = (*delegations, Handed(slot.name, command.to, command.reason, reassigned=True))
-    request = request._replace(rules=text_of(rules._replace(handed=delegations)))
-    transition.put(request)
+        delegations = (*delegations, StoredDelegation(slot.name, command.to, command.reason, reassigned=True))
+    request = request._replace(rules=encode_rules(rules._replace(handed=delegations)))
+    transition.put_request(request)
     data = {"requestId": request.id, "by": command.old, "to": command.to, "reason": command.reason}
     transition.emit("request.delegated", {**data, "reassignedBy": command.by}, request.position, request.kind)
     transition.reply = request
@@ -484,16 +488,16 @@ def add_starters(transition: Transition, command: AddStarters) -> None:
                 for response in decode(request.responses)
                 if excluded.isdisjoint(map(name_key, (response["by"], slot_owner(response))))
             ]
-            transition.put(request._replace(rules=text_of(rules), responses=encode(votes)))
+            transition.put_request(request._replace(rules=encode_rules(rules), responses=encode(votes)))
     if state.children_moving or state.children_waiting:
-        transition.follow("children", command)
+        transition.add_followup("children", command)
 
 
 def _close_with_answer(
     transition: Transition, request: RequestState, response: dict[str, Any], answer: str, data: dict[str, Any]
 ) -> None:
     """Store an answer and close its request as ``answered``. `data` has further fields for the event."""
-    full_text = answer.data if type(answer) is Large else answer
+    full_text = answer.data if type(answer) is LoadedRecord else answer
     if has_metadata(full_text):
         transition.require_format(format_of(full_text, request.schema))
     if request.kind != "attention" and is_large(answer):
@@ -528,10 +532,12 @@ def _action(answer: Any) -> Any:
     return answer.get("action") if isinstance(answer, dict) else answer
 
 
-def reconsider(transition: Transition, command: Reconsider) -> None:
+def try_new_code(transition: Transition, command: TryNewCode) -> None:
     """Cancel the attention request about a code mismatch, once there is a code version that has not been tried."""
     for request in transition.state.requests:
-        tried = tried_codes(decode(request.payload) or {}) if request.holds and request.kind == "attention" else None
+        tried = (
+            tried_codes(decode(request.payload) or {}) if request.holds_run and request.kind == "attention" else None
+        )
         if tried is not None and command.code not in tried:
             close(transition, request, "cancelled", {"requestId": request.id, "code": command.code})
 
@@ -549,7 +555,7 @@ def close(transition: Transition, request: RequestState, status: str, data: dict
         # restore's hold.
         close(transition, restore_hold, "cancelled", {"requestId": restore_hold.id})
     request = request._replace(status=status, closed_at=transition.now)
-    transition.put(request)
+    transition.put_request(request)
     number = transition.emit("request.closed", {**data, "outcome": status}, request.position, request.kind)
     transition.reply = request
     if transition.state.cancel == "cancelling":
@@ -565,7 +571,7 @@ def close(transition: Transition, request: RequestState, status: str, data: dict
         completion.cancel(transition, Cancel(data.get("by") or "expiry", reason, following=True))
         transition.reply = request
     elif transition.state.pause_at is None:
-        pass_down(transition)
+        propagate_pause(transition)
 
 
 def expire(transition: Transition, request: RequestState) -> None:
@@ -584,15 +590,15 @@ def escalate_if_due(transition: Transition, request: RequestState) -> RequestSta
     rules = parse_rules(request.rules)
     request = request._replace(
         approvers=encode([*decode(request.approvers), *rules.escalate_to]),
-        rules=text_of(rules._replace(escalated=True)),
+        rules=encode_rules(rules._replace(escalated=True)),
     )
-    transition.put(request)
+    transition.put_request(request)
     data = {"requestId": request.id, "to": list(rules.escalate_to)}
     transition.emit("request.escalated", data, request.position, request.kind)
     return request
 
 
-def reject_answer(transition: Transition, command: RefuseAnswer) -> None:
+def reject_answer(transition: Transition, command: RejectAnswer) -> None:
     """Reopen a request whose answer the worker cannot use, with the problem as its message.
 
     The request gets a new revision, and loses its responses and any edit. It stays closed if the run is cancelling,
@@ -611,13 +617,13 @@ def reject_answer(transition: Transition, command: RefuseAnswer) -> None:
     # A cleanup has no deadline while a request is open.
     transition.set(cancel_deadline=None)
     problem = command.message[: limits.TEXT_CHARACTERS]
-    request = edits.unchanged(request)._replace(
+    request = edits.without_edit(request)._replace(
         status="open",
         closed_at=None,
         responses="[]",
         revision=request.revision + 1,
         message=with_problem(request.message, problem),
     )
-    transition.put(request)
+    transition.put_request(request)
     data = {"requestId": request.id, "revision": request.revision, "message": problem}
     transition.emit("request.reopened", data, request.position, request.kind)

@@ -12,7 +12,7 @@ from osprotocol._engine.backend import Backend
 from osprotocol._foundation.clock import Clock
 from osprotocol._postgres.changes.change_queue import ChangeQueue
 from osprotocol._postgres.connections.address import Address
-from osprotocol._postgres.store import Save, Store
+from osprotocol._postgres.store import BackupFunction, PostgresStore
 
 
 class PostgresBackend(Backend):
@@ -23,14 +23,14 @@ class PostgresBackend(Backend):
         save: copies the whole database into a file, for backups.
     """
 
-    def __init__(self, address: Address, save: Save) -> None:
+    def __init__(self, address: Address, save: BackupFunction) -> None:
         self._address = address
         self._save = save
-        self._store: Store | None = None
+        self._store: PostgresStore | None = None
 
-    def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> Store:
+    def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> PostgresStore:
         """Connect to the database, and create or upgrade its schema. `path` and `vfs` apply only to SQLite."""
-        self._store = Store(self._address, clock, durability, self._save)
+        self._store = PostgresStore(self._address, clock, durability, self._save)
         return self._store
 
     def watch_file(self, path: Path) -> ChangeQueue | None:

@@ -13,12 +13,12 @@ class ServerClock(SystemClock):
     """The wall clock of this machine, plus an offset that `correct` keeps in step with the server."""
 
     def __init__(self) -> None:
-        self._ahead = 0
+        self._offset_us = 0
 
     def now(self) -> int:
-        return super().now() + self._ahead
+        return super().now() + self._offset_us
 
-    def own(self) -> int:
+    def local_now(self) -> int:
         """Return the time of this machine's clock, without the offset."""
         return super().now()
 
@@ -30,8 +30,8 @@ class ServerClock(SystemClock):
         from moving the clock.
 
         Args:
-            sent_at: the value of `own` before the query was sent.
+            sent_at: the value of `local_now` before the query was sent.
             server_time: the time that the server returned.
-            received_at: the value of `own` after the response arrived.
+            received_at: the value of `local_now` after the response arrived.
         """
-        self._ahead = min(max(self._ahead, server_time - received_at), server_time - sent_at)
+        self._offset_us = min(max(self._offset_us, server_time - received_at), server_time - sent_at)

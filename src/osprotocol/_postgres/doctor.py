@@ -11,20 +11,20 @@ import contextlib
 from collections.abc import Callable, Collection, Iterator
 
 from osprotocol._foundation.clock import stand_still
-from osprotocol._postgres.connections.address import Address, read_address
-from osprotocol._postgres.connections.connection import CANCELLED, Connection, translated
-from osprotocol._postgres.indexes import ADVICE, unfinished_indexes
-from osprotocol._postgres.migrations import SCHEMA_VERSION, version_of
+from osprotocol._postgres.connections.address import Address, parse_address
+from osprotocol._postgres.connections.connection import CANCEL_ERRORS, Connection, translating_errors
+from osprotocol._postgres.indexes import INDEX_ADVICE, unfinished_indexes
+from osprotocol._postgres.migrations import SCHEMA_VERSION, read_schema_version
 from osprotocol._postgres.queries import Queries
-from osprotocol._store.doctor import Finding, examine_values, not_checked
+from osprotocol._store.doctor import Finding, check_large_values, not_checked
 from osprotocol._store.queries import scalar
 from osprotocol.errors import EngineError, SchemaTooNewError
 
-_LONG_S = 60
+_MAX_TRANSACTION_AGE_S = 60
 """A transaction that has been open for longer than this is reported."""
-_MANY_TRANSACTIONS = 10_000
+_MAX_XID_AGE = 10_000
 """If our role may not see when a transaction began, it is reported once this many others have begun since."""
-_FEW = 10
+_MIN_FREE_CONNECTIONS = 10
 """The check of connections warns if fewer than this many are free."""
 _LOCK_TIMEOUT_S = 0.5
 """How long a check waits for a lock, and how long a lock must last to be reported."""
@@ -46,32 +46,34 @@ def examine(url: str) -> Iterator[Finding]:
 
     A failure to connect is yielded as a finding too, and not raised.
     """
-    address = read_address(url)
+    address = parse_address(url)
     checks: dict[str, Callable[[Connection], Finding | None]] = {
-        "schema": lambda connection: _schema(connection, address),
-        "indexes": lambda connection: _indexes(connection, address),
-        "durability": _durability,
-        "connections": _connections,
-        "transactions": _transactions,
-        "values": lambda connection: _values(connection, address),
+        "schema": lambda connection: _check_schema(connection, address),
+        "indexes": lambda connection: _check_indexes(connection, address),
+        "durability": _check_durability,
+        "connections": _check_connections,
+        "transactions": _check_transactions,
+        "values": lambda connection: _check_values(connection, address),
     }
     try:
         with _connected(address) as connection:
-            yield Finding("server", "good", f"PostgreSQL {_setting(connection, 'server_version')}, {address.shown}")
+            yield Finding(
+                "server", "good", f"PostgreSQL {_read_setting(connection, 'server_version')}, {address.display_url}"
+            )
             for name, check in checks.items():
-                if finding := _attempt(connection, address, name, check):
+                if finding := _run_check(connection, address, name, check):
                     yield finding
     except EngineError as error:
         yield Finding("server", "bad", str(error))
 
 
-def lasting_lock(url: str, tables: Collection[str] | None) -> str | None:
+def find_lasting_lock(url: str, tables: Collection[str] | None) -> str | None:
     """Describe a lock that blocks reads of one of `tables`, or of any table if `tables` is None.
 
     Returns None if there is no such lock, or none is left after `_LOCK_TIMEOUT_S`. The command calls this before checks
     that use a client, which would wait for the lock without a timeout.
     """
-    address = read_address(url)
+    address = parse_address(url)
     with _connected(address) as connection:
         if _find_lock(connection, address, tables) is None:
             return None
@@ -82,11 +84,14 @@ def lasting_lock(url: str, tables: Collection[str] | None) -> str | None:
 @contextlib.contextmanager
 def _connected(address: Address) -> Iterator[Connection]:
     """Open a connection for the block, and convert psycopg's errors in the block to osprotocol's."""
-    with contextlib.closing(Connection(address, Queries(address.schema))) as connection, translated(address.shown):
+    with (
+        contextlib.closing(Connection(address, Queries(address.schema))) as connection,
+        translating_errors(address.display_url),
+    ):
         yield connection
 
 
-def _attempt(
+def _run_check(
     connection: Connection, address: Address, name: str, check: Callable[[Connection], Finding | None]
 ) -> Finding | None:
     """Run one check in a transaction with a short lock timeout, and turn its errors into a finding.
@@ -96,7 +101,7 @@ def _attempt(
     # Outside a transaction, the connection would repeat a cancelled statement without a timeout.
     connection.begin({"lock_timeout": f"{_LOCK_TIMEOUT_S}s", "statement_timeout": "0"})
     try:
-        with translated(address.shown):
+        with translating_errors(address.display_url):
             return check(connection)
     except SchemaTooNewError as error:
         # Several checks read the schema version, so only one of them reports this error.
@@ -104,7 +109,7 @@ def _attempt(
     except EngineError as error:
         connection.end("ROLLBACK")
         # After a lock timeout, the holder of the lock is more useful to report than the error.
-        lock = _find_lock(connection, address, None) if isinstance(error.__cause__, CANCELLED) else None
+        lock = _find_lock(connection, address, None) if isinstance(error.__cause__, CANCEL_ERRORS) else None
         return not_checked(name, lock or error)
     finally:
         connection.end("ROLLBACK")
@@ -133,27 +138,27 @@ def _describe_session(connection: Connection, pid: int) -> str:
     return f"process {pid} of {user or 'PostgreSQL'} ({program}, {client})"
 
 
-def _indexes(connection: Connection, address: Address) -> Finding | None:
+def _check_indexes(connection: Connection, address: Address) -> Finding | None:
     """Report indexes that are missing or unfinished; None if there are none, or the schema does not exist."""
-    if version_of(connection, address) and (names := ", ".join(unfinished_indexes(connection, address))):
-        return Finding("indexes", "bad", f"missing or unfinished, which slows queries: {names}; {ADVICE}")
+    if read_schema_version(connection, address) and (names := ", ".join(unfinished_indexes(connection, address))):
+        return Finding("indexes", "bad", f"missing or unfinished, which slows queries: {names}; {INDEX_ADVICE}")
     return None
 
 
-def _values(connection: Connection, address: Address) -> Finding | None:
+def _check_values(connection: Connection, address: Address) -> Finding | None:
     """Verify the digests of all large values; None if the schema has yet to be created or upgraded."""
-    if version_of(connection, address) < SCHEMA_VERSION:
+    if read_schema_version(connection, address) < SCHEMA_VERSION:
         return None
-    return examine_values(lambda query, *arguments: connection.rows(query, arguments))
+    return check_large_values(lambda query, *arguments: connection.rows(query, arguments))
 
 
-def _setting(connection: Connection, name: str) -> str:
+def _read_setting(connection: Connection, name: str) -> str:
     return str(scalar(connection.rows("setting", (name,))))
 
 
-def _schema(connection: Connection, address: Address) -> Finding:
+def _check_schema(connection: Connection, address: Address) -> Finding:
     """Report whether the schema is missing, outdated or current."""
-    version = version_of(connection, address)
+    version = read_schema_version(connection, address)
     if version == 0:
         return Finding("schema", "note", f"schema {address.schema} does not exist yet; the next start creates it")
     if version < SCHEMA_VERSION:
@@ -161,35 +166,38 @@ def _schema(connection: Connection, address: Address) -> Finding:
     return Finding("schema", "good", f"{address.schema}, schema version {version}")
 
 
-def _durability(connection: Connection) -> Finding:
+def _check_durability(connection: Connection) -> Finding:
     """Report server settings under which a power cut or a failover could lose commits."""
     disabled = [
-        name for name in ("synchronous_commit", "fsync", "full_page_writes") if _setting(connection, name) == "off"
+        name for name in ("synchronous_commit", "fsync", "full_page_writes") if _read_setting(connection, name) == "off"
     ]
-    if not disabled and _setting(connection, "synchronous_commit") == "local":
+    if not disabled and _read_setting(connection, "synchronous_commit") == "local":
         problem = "synchronous_commit is local, so commits wait for no standby and a failover loses the last results"
         text = f"{problem}; set it to on for the server, this database and this role"
-        return Finding("durability", "bad" if _setting(connection, "synchronous_standby_names") else "note", text)
+        return Finding("durability", "bad" if _read_setting(connection, "synchronous_standby_names") else "note", text)
     if not disabled:
         return Finding("durability", "good", "committed results survive a power cut")
     advice = f"run ALTER SYSTEM SET {disabled[0]} = on, and remove the setting from this database and role"
     return Finding("durability", "bad", f"{disabled[0]} is off, so a power cut loses the last results; {advice}")
 
 
-def _connections(connection: Connection) -> Finding:
+def _check_connections(connection: Connection) -> Finding:
     """Report how close the server is to ``max_connections``."""
-    max_connections, used = int(_setting(connection, "max_connections")), scalar(connection.rows("count_connections"))
-    if max_connections - used < _FEW:
+    max_connections, used = (
+        int(_read_setting(connection, "max_connections")),
+        scalar(connection.rows("count_connections")),
+    )
+    if max_connections - used < _MIN_FREE_CONNECTIONS:
         advice = "raise max_connections, or use a connection pooler"
         return Finding("connections", "note", f"{used} of {max_connections} are in use; {advice}")
     return Finding("connections", "good", f"{used} of {max_connections} are in use")
 
 
-def _transactions(connection: Connection) -> Finding:
+def _check_transactions(connection: Connection) -> Finding:
     """Report the oldest transaction or snapshot that keeps vacuum from removing dead rows."""
-    old_transactions = connection.rows("old_transactions", (_LONG_S, _MANY_TRANSACTIONS))
+    old_transactions = connection.rows("old_transactions", (_MAX_TRANSACTION_AGE_S, _MAX_XID_AGE))
     if not old_transactions:
-        return Finding("transactions", "good", f"no transaction has been open for more than {_LONG_S} s")
+        return Finding("transactions", "good", f"no transaction has been open for more than {_MAX_TRANSACTION_AGE_S} s")
     pid, _, seconds, xid_age = old_transactions[0]
     age = f"{xid_age} transactions" if seconds is None else f"{seconds} s"
     problem = f"{_describe_session(connection, pid)} has had a transaction open for {age}"

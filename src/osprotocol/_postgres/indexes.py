@@ -15,19 +15,19 @@ from contextlib import closing
 
 from osprotocol._postgres import migrations
 from osprotocol._postgres.connections.address import Address
-from osprotocol._postgres.connections.connection import Connection, translated
+from osprotocol._postgres.connections.connection import Connection, translating_errors
 from osprotocol._postgres.connections.settings import NO_TIMEOUTS, no_session_timeouts, set_config
 from osprotocol._postgres.queries import Queries
 from osprotocol.errors import EngineError, StoreError
 
-ADVICE = "run 'osp migrate' as the owner of the tables, without a pooler"
+INDEX_ADVICE = "run 'osp migrate' as the owner of the tables, without a pooler"
 """What messages about unfinished indexes advise the operator to do."""
 _INDEXES = """
 SELECT relname::text, indisvalid FROM pg_index JOIN pg_class c ON c.oid = indexrelid
 WHERE relnamespace = to_regnamespace($1) AND (SELECT max(version) FROM migrations) = $2
 """
 """Lists each index of the schema and whether it is valid. Returns no rows unless the schema has the version $2."""
-_IS_OUR_TURN = """
+_TRY_BUILD_LOCK = """
 SELECT pg_try_advisory_xact_lock(hashtext('osprotocol indexes ' || $1)) AND NOT EXISTS (
   SELECT FROM pg_stat_progress_create_index JOIN pg_locks USING (pid) JOIN pg_class c ON c.oid = relation
   WHERE datname = current_database() AND relnamespace = to_regnamespace($1))
@@ -58,7 +58,7 @@ def unfinished_indexes(connection: Connection, address: Address) -> dict[str, li
         name: [drop_prefix + name, f"CREATE INDEX CONCURRENTLY {name} {definition.replace('{schema}', schema)}"]
         for name, definition in migrations.CREATE_INDEX.findall("\n".join(migrations.MIGRATIONS.values()))
         if validity_by_index and not validity_by_index.get(name)
-    } | {name: [drop_prefix + name] for name in validity_by_index if migrations.REPLACED in name}
+    } | {name: [drop_prefix + name] for name in validity_by_index if migrations.REPLACED_INDEX_MARKER in name}
 
 
 class IndexBuilder:
@@ -75,9 +75,9 @@ class IndexBuilder:
         self._closed = threading.Event()
         self._connection: Connection | None = None
         if self._queries.lacks_indexes:
-            threading.Thread(target=self._finish_or_warn, name="osprotocol-indexes", daemon=True).start()
+            threading.Thread(target=self._build_in_background, name="osprotocol-indexes", daemon=True).start()
 
-    def _finish_or_warn(self) -> None:
+    def _build_in_background(self) -> None:
         """Build the indexes on the background thread. After a failure, log a warning and try again later."""
         # Wait before the first try, so that a short-lived command leaves the work to other processes.
         delay_s = _POLL_S
@@ -99,14 +99,17 @@ class IndexBuilder:
             StoreError: a build has failed.
         """
         try:
-            with translated(self._address.shown), closing(Connection(self._address, self._queries)) as self._connection:
+            with (
+                translating_errors(self._address.display_url),
+                closing(Connection(self._address, self._queries)) as self._connection,
+            ):
                 if names := unfinished_indexes(self._connection, self._address):
                     notify(f"building the indexes {', '.join(names)}; each waits for all older transactions")
                 while names and not self._closed.is_set() and not self._try_to_build(self._connection):
                     self._closed.wait(_POLL_S)
         except EngineError as error:
             reason = str(error.__cause__ or error).partition("\n")[0]
-            raise StoreError(self._address.shown, f"indexes are unfinished ({reason}); {ADVICE}") from error
+            raise StoreError(self._address.display_url, f"indexes are unfinished ({reason}); {INDEX_ADVICE}") from error
         self._queries.lacks_indexes = False
 
     def _try_to_build(self, connection: Connection) -> bool:
@@ -116,7 +119,7 @@ class IndexBuilder:
         """
         with closing(Connection(self._address, self._queries)) as lock_connection:
             lock_connection.begin_long()  # Behind a pooler, only a transaction can hold a lock.
-            if may_build := lock_connection.execute(_IS_OUR_TURN, (f'"{self._address.schema}"',)).rows == [(True,)]:
+            if may_build := lock_connection.execute(_TRY_BUILD_LOCK, (f'"{self._address.schema}"',)).rows == [(True,)]:
                 # This releases the previous statement's snapshot, which the build would otherwise wait for.
                 lock_connection.run_script("SELECT")
                 if not connection.is_pooled:
@@ -134,4 +137,4 @@ class IndexBuilder:
         """Stop building and disconnect, without waiting for a build in progress."""
         self._closed.set()
         if self._connection is not None:
-            self._connection.cut()
+            self._connection.abort()

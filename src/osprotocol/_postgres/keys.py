@@ -9,18 +9,20 @@ from __future__ import annotations
 import threading
 from typing import Final
 
-_BEGIN_US: Final = 1_700_000_000_000_000
+_ORIGIN_US: Final = 1_700_000_000_000_000
 """The instant from which keys count microseconds, in November 2023. No key is older."""
-_PLACE_BITS: Final = 10
+_PROCESS_BITS: Final = 10
 """How many low bits of a key hold the number of the process."""
-KEY_BEFORE_AT: Final = f"(extract(epoch FROM at - interval '1 min') * 1e6 - {_BEGIN_US})::bigint << {_PLACE_BITS}"
+KEY_BEFORE_TIMESTAMP_SQL: Final = (
+    f"(extract(epoch FROM at - interval '1 min') * 1e6 - {_ORIGIN_US})::bigint << {_PROCESS_BITS}"
+)
 """An SQL expression for the lowest key that could be generated one minute before the timestamp column ``at``.
 
 `queries.py` applies it to a row of ``migrations``, to select the runs that were created since that migration.
 """
 
 
-class Keys:
+class KeyGenerator:
     """A thread-safe generator of increasing keys. Across machines, the order is only as exact as the clocks.
 
     Two processes that generate a key in the same microsecond normally differ in their process numbers. If those are
@@ -32,7 +34,7 @@ class Keys:
     """
 
     def __init__(self, process_number: int) -> None:
-        self._place = process_number % (1 << _PLACE_BITS)
+        self._process_number = process_number % (1 << _PROCESS_BITS)
         self._last_us = 0
         self._lock = threading.Lock()
 
@@ -42,5 +44,5 @@ class Keys:
         The key is higher than all earlier keys of this generator, and higher than `after_key`.
         """
         with self._lock:
-            self._last_us = max(now - _BEGIN_US, self._last_us + 1, (after_key >> _PLACE_BITS) + 1)
-            return self._last_us << _PLACE_BITS | self._place
+            self._last_us = max(now - _ORIGIN_US, self._last_us + 1, (after_key >> _PROCESS_BITS) + 1)
+            return self._last_us << _PROCESS_BITS | self._process_number

@@ -17,8 +17,8 @@ from typing import NamedTuple
 from psycopg import errors, sql
 
 from osprotocol._foundation.clock import monotonic_s, stand_still
-from osprotocol._postgres.connections.address import Address, read_address
-from osprotocol._postgres.connections.connection import Connection, translated
+from osprotocol._postgres.connections.address import Address, parse_address
+from osprotocol._postgres.connections.connection import Connection, translating_errors
 from osprotocol._postgres.queries import Queries
 from osprotocol._store.queries import read_sql
 from osprotocol.errors import EngineError, SchemaTooNewError, StoreError
@@ -58,7 +58,7 @@ During a rolling upgrade, old and new code share the schema. Code of version 1 i
 chapters of a run as one.
 """
 
-_RIGHTS = (
+_GRANTS = (
     "GRANT USAGE ON SCHEMA {schema} TO {role}",
     "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO {role}",
     "GRANT USAGE, SELECT, UPDATE ON ALL SEQUENCES IN SCHEMA {schema} TO {role}",
@@ -70,7 +70,7 @@ SELECT format('%s.%I(%s)', pronamespace::regnamespace, proname, pg_get_function_
 WHERE pronamespace = to_regnamespace($1) AND proname::text = ANY(string_to_array($2, ' '))
 """
 """Lists the signatures of the schema's functions whose names are in the space-separated list $2."""
-_WHO_WORKS = """
+_GRANTEES = """
 SELECT DISTINCT grantee::text FROM information_schema.role_table_grants
 WHERE table_schema = $1 AND table_name = 'runs' AND privilege_type = 'INSERT'
 AND grantee NOT IN ('PUBLIC', current_user)
@@ -78,7 +78,7 @@ AND grantee NOT IN ('PUBLIC', current_user)
 """Lists the other roles that use the schema, which are recognized by their privilege to insert runs."""
 _TABLES = "SELECT relname::text FROM pg_class WHERE relnamespace = to_regnamespace($1) AND relkind::text ~ $2"
 """Lists the relations of a schema whose ``relkind`` matches the pattern $2: ``r`` for tables, ``v`` for views."""
-_HOLDERS = """
+_LOCK_HOLDERS = """
 SELECT coalesce(pid::text, 'of a prepared transaction'), virtualtransaction FROM pg_locks
 WHERE relation = to_regclass($1) AND granted AND mode <> 'SIReadLock' AND ($2 = 1 OR mode !~ '^(AccessShare|Row)')
 AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
@@ -93,12 +93,12 @@ CREATE_INDEX = re.compile(r"^CREATE INDEX (\w+) ([^;]+);", re.MULTILINE)
 
 Unique indexes do not match, so only speed depends on the indexes that are built later.
 """
-REPLACED = "_replaced_in_"
+REPLACED_INDEX_MARKER = "_replaced_in_"
 """Marks the name of an old index that stays in use until `indexes.py` has built its replacement."""
 _DROP_INDEX = re.compile(r"^DROP INDEX ([^;]+);", re.MULTILINE)
-_ALTERED = re.compile(r"(?:TABLE|VIEW|ON|REFERENCES) \{schema\}\.(\w+)")
+_REFERENCED_RELATION = re.compile(r"(?:TABLE|VIEW|ON|REFERENCES) \{schema\}\.(\w+)")
 """Matches the tables and views that a script changes or refers to. The upgrade locks those that already exist."""
-_LOCKED_ALONE = ("workers", "messages", "parts", "schedules", "users")
+_SEPARATELY_LOCKED_TABLES = ("workers", "messages", "parts", "schedules", "users")
 """Tables that get their new columns in a transaction of their own.
 
 Commits lock these tables both before and after ``runs``, so no order of locking them together is safe from deadlocks.
@@ -119,7 +119,7 @@ _RETRY_DELAY_S, _RETRY_WINDOW_S = 0.5, 30.0
 _log = logging.getLogger("osprotocol")
 
 
-class _Transaction(NamedTuple):
+class _UpgradeTransaction(NamedTuple):
     """One transaction of an upgrade, which locks tables, executes a script, and then grants privileges.
 
     Attributes:
@@ -142,63 +142,63 @@ def migrate(connection: Connection, address: Address) -> None:
         StoreError: another transaction keeps the tables locked.
     """
     deadline = monotonic_s() + _RETRY_WINDOW_S
-    with translated(address.shown):
-        version = version_of(connection, address)
+    with translating_errors(address.display_url):
+        version = read_schema_version(connection, address)
         try:
             while version < SCHEMA_VERSION:
-                for transaction in _transactions(connection, address, version):
+                for transaction in _plan_upgrade(connection, address, version):
                     connection.begin_long()
                     connection.execute("SELECT pg_advisory_xact_lock(hashtext($1))", (f"osprotocol {address.schema}",))
                     # Another process may have upgraded the schema while this one waited for the lock.
-                    if version_of(connection, address) == version:
+                    if read_schema_version(connection, address) == version:
                         if version == 0:
-                            _make_schema(connection, address)
-                        _lock(connection, address, transaction.locked_tables, deadline)
+                            _create_schema(connection, address)
+                        _lock_tables(connection, address, transaction.locked_tables, deadline)
                         connection.run_script(transaction.script.replace("{schema}", f'"{address.schema}"'))
                         _grant(connection, address, transaction.granted_roles)
                     connection.end("COMMIT")
-                version = version_of(connection, address)
+                version = read_schema_version(connection, address)
         except errors.InsufficientPrivilege as error:
             role = connection.session.info.user
             advice = f"ask the owner of the database to run 'osp migrate --grant {role}' on this URL"
             problem = f"{role} is not allowed to create or change the schema {address.schema}; {advice}"
-            raise EngineError(address.shown, problem) from error
+            raise EngineError(address.display_url, problem) from error
         finally:
             if not connection.is_lost:
                 connection.end("ROLLBACK")
 
 
-def _transactions(connection: Connection, address: Address, version: int) -> list[_Transaction]:
+def _plan_upgrade(connection: Connection, address: Address, version: int) -> list[_UpgradeTransaction]:
     """Return the transactions that upgrade the schema from `version`, where 0 means that there is no schema.
 
     Only the last transaction changes the version. The earlier ones can be repeated if the upgrade is interrupted.
     """
     script = ""
     for number in range(version + 1, SCHEMA_VERSION + 1):
-        script += _without_history(connection, number) if version else MIGRATIONS[number]
+        script += _online_script(connection, number) if version else MIGRATIONS[number]
         script += f"INSERT INTO {{schema}}.migrations (version, oldest) VALUES ({number}, {OLDEST[number]});"  # noqa: S608
     if version == 0:
-        return [_Transaction([], script)]
+        return [_UpgradeTransaction([], script)]
     existing_tables, column_transactions = (
         [name for (name,) in connection.execute(_TABLES, (f'"{address.schema}"', "r|v")).rows],
         [],
     )
-    for table in (name for name in _LOCKED_ALONE if name in existing_tables):
+    for table in (name for name in _SEPARATELY_LOCKED_TABLES if name in existing_tables):
         add_column_pattern = re.compile(rf"^ALTER TABLE \{{schema\}}\.{table} ADD COLUMN [^;]+;", re.MULTILINE)
         if add_columns := "".join(add_column_pattern.findall(script)):
             column_transactions.append(
-                _Transaction([table], add_columns.replace("ADD COLUMN", "ADD COLUMN IF NOT EXISTS"))
+                _UpgradeTransaction([table], add_columns.replace("ADD COLUMN", "ADD COLUMN IF NOT EXISTS"))
             )
             script = add_column_pattern.sub("", script)
-    tables_to_lock = [name for name in dict.fromkeys(_ALTERED.findall(script)) if name in existing_tables]
+    tables_to_lock = [name for name in dict.fromkeys(_REFERENCED_RELATION.findall(script)) if name in existing_tables]
     # Even roles that run older code need privileges on the new tables and functions, because triggers use them.
-    roles = [role for (role,) in connection.execute(_WHO_WORKS, (address.schema,)).rows]
+    roles = [role for (role,) in connection.execute(_GRANTEES, (address.schema,)).rows]
     # The probe only takes the locks, so that a long transaction stops the upgrade before anything has changed.
-    probe = _Transaction(tables_to_lock, "")
-    return [probe, *column_transactions, _Transaction(tables_to_lock, script, roles)]
+    probe = _UpgradeTransaction(tables_to_lock, "")
+    return [probe, *column_transactions, _UpgradeTransaction(tables_to_lock, script, roles)]
 
 
-def _lock(connection: Connection, address: Address, tables: list[str], deadline: float) -> None:
+def _lock_tables(connection: Connection, address: Address, tables: list[str], deadline: float) -> None:
     """Lock tables and views exclusively, trying again until `deadline` on the monotonic clock.
 
     Between tries only the advisory lock is held, so running processes continue. `tables` is reordered in place.
@@ -208,27 +208,27 @@ def _lock(connection: Connection, address: Address, tables: list[str], deadline:
     """
     has_warned = False
     connection.execute("SAVEPOINT unlocked")
-    while busy := _first_busy(connection, address, tables):
+    while busy := _try_lock_tables(connection, address, tables):
         name, is_exclusive = busy
         # Other sessions may lock the busy table before the rest, so the next try locks it first too.
         tables.insert(0, tables.pop(tables.index(name)))
         connection.execute("ROLLBACK TO unlocked")
         arguments = f'"{address.schema}".{name}', is_exclusive
-        holders = set(connection.execute(_HOLDERS, arguments).rows)
+        holders = set(connection.execute(_LOCK_HOLDERS, arguments).rows)
         # Sessions that merely queued behind us finish during this pause. Only those that still hold a lock afterward
         # are reported.
         stand_still(_RETRY_DELAY_S)
-        pids = ", ".join(sorted(pid for pid, _ in holders & set(connection.execute(_HOLDERS, arguments).rows)))
+        pids = ", ".join(sorted(pid for pid, _ in holders & set(connection.execute(_LOCK_HOLDERS, arguments).rows)))
         cause = f"open transactions on {name} (backend pid {pids})" if pids else f"constant traffic on {name}"
         if monotonic_s() >= deadline:
             advice = "end them or wait for them" if pids else "stop some workers"
-            raise StoreError(address.shown, f"not upgraded, because of {cause}; {advice}, and try again")
+            raise StoreError(address.display_url, f"not upgraded, because of {cause}; {advice}, and try again")
         if pids and not has_warned:
-            _log.warning("%s: the upgrade waits up to %g s for %s", address.shown, _RETRY_WINDOW_S, cause)
+            _log.warning("%s: the upgrade waits up to %g s for %s", address.display_url, _RETRY_WINDOW_S, cause)
             has_warned = True
 
 
-def _first_busy(connection: Connection, address: Address, names: list[str]) -> tuple[str, bool] | None:
+def _try_lock_tables(connection: Connection, address: Address, names: list[str]) -> tuple[str, bool] | None:
     """Try once to lock all named relations. Return None on success, or else the relation that timed out.
 
     The first round takes ``SHARE UPDATE EXCLUSIVE`` locks, which stop autovacuum but let reads and writes continue. The
@@ -250,13 +250,13 @@ def _first_busy(connection: Connection, address: Address, names: list[str]) -> t
     return None
 
 
-def _without_history(connection: Connection, number: int) -> str:
+def _online_script(connection: Connection, number: int) -> str:
     """Return the script of migration `number`, adapted so that it is quick on a schema with many rows.
 
     ``CREATE INDEX`` statements are removed. An index that the script would drop is renamed instead, so that it stays in
     use until `indexes.py` has built its replacement.
     """
-    rename = "ALTER INDEX IF EXISTS {{schema}}.{0} RENAME TO {0}" + f"{REPLACED}{number};"
+    rename = "ALTER INDEX IF EXISTS {{schema}}.{0} RENAME TO {0}" + f"{REPLACED_INDEX_MARKER}{number};"
     script = CREATE_INDEX.sub("", MIGRATIONS[number])
     script = _DROP_INDEX.sub(lambda drop: "".join(map(rename.format, re.findall(r"\.(\w+)", drop[1]))), script)
     if number == 4 and not connection.rows("find_setting", ("moved-from",)):
@@ -269,7 +269,7 @@ def _without_history(connection: Connection, number: int) -> str:
     )
 
 
-def prepare(url: str, roles: Sequence[str]) -> int:
+def migrate_and_grant(url: str, roles: Sequence[str]) -> int:
     """Create or upgrade the schema, grant `roles` the privileges to use it, and return its version.
 
     This is the first part of ``osp migrate``. The roles can then run workers without being allowed to change the
@@ -278,14 +278,14 @@ def prepare(url: str, roles: Sequence[str]) -> int:
     Raises:
         EngineError: one of the roles does not exist, or the connecting role lacks the necessary privileges.
     """
-    address = read_address(url)
+    address = parse_address(url)
     connection = Connection(address, Queries(address.schema))
-    with contextlib.closing(connection), translated(address.shown):
+    with contextlib.closing(connection), translating_errors(address.display_url):
         migrate(connection, address)
         connection.begin_long()
         _grant(connection, address, roles)
         connection.end("COMMIT")
-        return version_of(connection, address)
+        return read_schema_version(connection, address)
 
 
 def _grant(connection: Connection, address: Address, roles: Sequence[str]) -> None:
@@ -294,7 +294,7 @@ def _grant(connection: Connection, address: Address, roles: Sequence[str]) -> No
         return
     schema = sql.Identifier(address.schema)
     grantees = sql.SQL(", ").join(map(sql.Identifier, roles))
-    statements = [sql.SQL(template).format(schema=schema, role=grantees) for template in _RIGHTS]
+    statements = [sql.SQL(template).format(schema=schema, role=grantees) for template in _GRANTS]
     # ALL FUNCTIONS is avoided, because an extension may keep its own functions in this schema and restrict them.
     names = " ".join(_CREATE_FUNCTION.findall("\n".join(MIGRATIONS.values())))
     for (function,) in connection.execute(_FUNCTIONS, (f'"{address.schema}"', names)).rows:
@@ -302,7 +302,7 @@ def _grant(connection: Connection, address: Address, roles: Sequence[str]) -> No
     connection.run_script(sql.SQL("; ").join(statements).as_string(connection.session))
 
 
-def version_of(connection: Connection, address: Address) -> int:
+def read_schema_version(connection: Connection, address: Address) -> int:
     """Return the version of the schema, or 0 if it has not been created.
 
     Raises:
@@ -316,15 +316,15 @@ def version_of(connection: Connection, address: Address) -> int:
     newest = connection.execute(f"SELECT version, oldest FROM {table} ORDER BY version DESC LIMIT 1")  # noqa: S608
     version, oldest = newest.rows[0]
     if oldest > SCHEMA_VERSION:
-        raise SchemaTooNewError(address.shown, version, SCHEMA_VERSION)
+        raise SchemaTooNewError(address.display_url, version, SCHEMA_VERSION)
     return int(version)
 
 
-def _make_schema(connection: Connection, address: Address) -> None:
+def _create_schema(connection: Connection, address: Address) -> None:
     """Create the empty schema unless it exists, and reject one that already has tables of another program."""
     if connection.execute(_TABLES, (f'"{address.schema}"', "r")).rows:
         problem = f"schema {address.schema} has tables of another program; use another schema with ?schema=NAME"
-        raise EngineError(address.shown, problem)
+        raise EngineError(address.display_url, problem)
     # CREATE SCHEMA IF NOT EXISTS would need the privilege to create schemas even if the schema exists.
     if connection.execute("SELECT to_regnamespace($1)", (f'"{address.schema}"',)).rows == [(None,)]:
         connection.execute(f'CREATE SCHEMA "{address.schema}"')

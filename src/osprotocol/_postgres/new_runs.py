@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import Any, Final, NamedTuple
 
 from osprotocol._lifecycle.commands import Start
-from osprotocol._lifecycle.state import RUN_COLUMNS, Event, RunState, reader_of
+from osprotocol._lifecycle.state import RUN_COLUMNS, Event, RunState, column_getter
 from osprotocol._postgres.notify_payload import NotifyPayload, lane_checksum
 from osprotocol._store.rows import checksum, event_of_row
 from osprotocol._values.json import encode
@@ -24,8 +24,8 @@ No claim depends on them, unless ``created_at`` is later than the claim. Such a 
 """
 OPTIONS: Final = tuple(column for column in RUN_COLUMNS if column in Start._fields and column not in ("key", *IDENTITY))
 """The other columns that a start sets. Until a run has a second event, the rest of its state follows from these."""
-_options_of = reader_of(OPTIONS)
-_NO_IDENTITY: Final = {column: getattr(RunState(), column) for column in IDENTITY}
+_options_of = column_getter(OPTIONS)
+_IDENTITY_PLACEHOLDERS: Final = {column: getattr(RunState(), column) for column in IDENTITY}
 """The placeholders that a predicted state has in its `IDENTITY` columns."""
 
 
@@ -42,7 +42,7 @@ class _Example(NamedTuple):
     is_typical: bool
 
 
-class NewRuns:
+class NewRunPredictor:
     """Predicts that a new run has the same options as the last new run that a search found in its lane."""
 
     def __init__(self) -> None:
@@ -65,17 +65,17 @@ class NewRuns:
         Returns None unless the payload announces exactly one run, the run is new and ready, and its lane has a typical
         example.
         """
-        if not payload.ready == len(payload.first_by_run) == len(payload.workflows) == 1:
+        if not payload.ready_count == len(payload.first_event_by_run) == len(payload.lane_checksums) == 1:
             return None
-        [(key, first_event)] = payload.first_by_run.items()
-        [lane] = payload.workflows
+        [(key, first_event)] = payload.first_event_by_run.items()
+        [lane] = payload.lane_checksums
         example = self._example_by_lane.get(lane)
         if first_event != 1 or example is None or not example.is_typical:
             return None
-        return example.state.but(key=key, **_NO_IDENTITY)
+        return example.state.replace(key=key, **_IDENTITY_PLACEHOLDERS)
 
 
-def check_of(predicted: RunState, claimed_at: int) -> tuple[str, ...]:
+def prediction_guard(predicted: RunState, claimed_at: int) -> tuple[str, ...]:
     """Return the name and arguments of the query that finds a row if `predicted` cannot be claimed as predicted."""
     return "wrong_prediction", str(predicted.key), encode(_options_of(predicted)), str(claimed_at)
 

@@ -16,9 +16,9 @@ from zlib import crc32
 from osprotocol._lifecycle.state import RunState
 from osprotocol._values.json import decode, encode
 
-_ANY_WORKFLOW = -1
+_ANY_LANE = -1
 """Stands among the checksums of lanes if some lanes are unknown, so that the payload concerns every worker."""
-_RUNS_AT_ONCE, _MOST_WORKFLOWS = 230, 50
+_MAX_RUNS_PER_TEXT, _MAX_LANES = 230, 50
 """How many runs and lane checksums fit together into the 8000 bytes of one notification."""
 
 
@@ -27,67 +27,67 @@ class NotifyPayload:
     """A summary of what happened in one or several commits.
 
     Attributes:
-        first_by_run: for the key of each changed run, the number of its first new event.
-        ready: how many runs wait for a worker. If any do, the runs that the sender claimed in the same batch count too,
-            because each worker's fair share is a part of the whole batch.
+        first_event_by_run: for the key of each changed run, the number of its first new event.
+        ready_count: how many runs wait for a worker. If any do, the runs that the sender claimed in the same batch
+            count too, because each worker's fair share is a part of the whole batch.
         due_at: the earliest instant at which an announced timer is due; None if there is no timer.
         has_deleted: whether runs were deleted.
-        has_workers: whether workers joined, changed or left, or the pauses changed.
+        has_worker_changes: whether workers joined, changed or left, or the pauses changed.
         is_urgent: whether another process may be waiting for the notification. Otherwise it only reports the progress
             of a worker's runs, and is delayed and merged with others. This field is not sent.
-        workflows: the checksums of the lanes of the announced runs.
+        lane_checksums: the checksums of the lanes of the announced runs.
     """
 
-    first_by_run: dict[int, int] = field(default_factory=dict)
-    ready: int = 0
+    first_event_by_run: dict[int, int] = field(default_factory=dict)
+    ready_count: int = 0
     due_at: int | None = None
     has_deleted: bool = False
-    has_workers: bool = False
+    has_worker_changes: bool = False
     is_urgent: bool = True
-    workflows: set[int] = field(default_factory=set)
+    lane_checksums: set[int] = field(default_factory=set)
 
     def concerns(self, names: Iterable[str]) -> bool:
         """Return whether the payload may be about a run in one of the named workflows or queues."""
-        return _ANY_WORKFLOW in self.workflows or not self.workflows.isdisjoint(_checksums(frozenset(names)))
+        return _ANY_LANE in self.lane_checksums or not self.lane_checksums.isdisjoint(_checksums(frozenset(names)))
 
-    def note_ready(self, state: RunState) -> None:
+    def add_ready_run(self, state: RunState) -> None:
         """Announce an unchanged ready run, which other workers may have skipped while its row was locked."""
-        self.ready += 1
-        self.workflows.add(lane_checksum(state))
+        self.ready_count += 1
+        self.lane_checksums.add(lane_checksum(state))
 
-    def note_held(self, ready_at: int | None, due_at: int | None) -> None:
+    def add_locked_run(self, ready_at: int | None, due_at: int | None) -> None:
         """Announce a run that other workers may have skipped while its row was locked, given only its two times.
 
         `ready_at` is None if the run is not ready, and `due_at` is None if it has no timer.
         """
         if ready_at is not None:
-            self.ready += 1
-            self.workflows.add(_ANY_WORKFLOW)
-        self.note_due(due_at)
+            self.ready_count += 1
+            self.lane_checksums.add(_ANY_LANE)
+        self.add_timer(due_at)
 
-    def note(self, state: RunState, first_event: int) -> None:
+    def add_changed_run(self, state: RunState, first_event: int) -> None:
         """Announce a changed run, with the number of its first new event."""
-        self.first_by_run[state.key] = min(first_event, self.first_by_run.get(state.key, first_event))
-        self.ready += state.ready_at is not None
-        self.workflows.add(lane_checksum(state))
+        self.first_event_by_run[state.key] = min(first_event, self.first_event_by_run.get(state.key, first_event))
+        self.ready_count += state.ready_at is not None
+        self.lane_checksums.add(lane_checksum(state))
         # Unlike `due_at`, `timer_at` includes the run's expiry and its deletion.
-        self.note_due(state.timer_at if state.expires_at or state.keep_us else state.due_at)
+        self.add_timer(state.timer_at if state.expires_at or state.keep_us else state.due_at)
 
-    def note_due(self, due_at: int | None) -> None:
+    def add_timer(self, due_at: int | None) -> None:
         """Announce a timer, of which only the earliest is kept. None has no effect."""
         if due_at is not None:
             self.due_at = due_at if self.due_at is None else min(due_at, self.due_at)
 
-    def add(self, other: NotifyPayload) -> None:
+    def merge(self, other: NotifyPayload) -> None:
         """Merge another payload into this one."""
-        for key, first_event in other.first_by_run.items():
-            self.first_by_run[key] = min(first_event, self.first_by_run.get(key, first_event))
-        self.ready += other.ready
+        for key, first_event in other.first_event_by_run.items():
+            self.first_event_by_run[key] = min(first_event, self.first_event_by_run.get(key, first_event))
+        self.ready_count += other.ready_count
         # A payload without lanes, such as one from an earlier release, may concern any lane.
-        self.workflows |= other.workflows or {_ANY_WORKFLOW}
-        self.note_due(other.due_at)
+        self.lane_checksums |= other.lane_checksums or {_ANY_LANE}
+        self.add_timer(other.due_at)
         self.has_deleted = self.has_deleted or other.has_deleted
-        self.has_workers = self.has_workers or other.has_workers
+        self.has_worker_changes = self.has_worker_changes or other.has_worker_changes
         self.is_urgent = self.is_urgent or other.is_urgent
 
     def texts(self) -> Iterator[str]:
@@ -96,16 +96,16 @@ class NotifyPayload:
         Each text is a list of the ready count, the due time, the two flags, and pairs of a run's key and its first new
         event. Only the first text carries the ready count, because receivers add the counts up.
         """
-        common_fields = (self.due_at, self.has_deleted, self.has_workers)
-        runs = [*self.first_by_run.items()]
-        for start in range(0, max(1, len(runs)), _RUNS_AT_ONCE):
-            entries: list[tuple[int, object]] = [*runs[start : start + _RUNS_AT_ONCE]]
-            if entries and 0 < len(self.workflows) <= _MOST_WORKFLOWS:
+        common_fields = (self.due_at, self.has_deleted, self.has_worker_changes)
+        runs = [*self.first_event_by_run.items()]
+        for start in range(0, max(1, len(runs)), _MAX_RUNS_PER_TEXT):
+            entries: list[tuple[int, object]] = [*runs[start : start + _MAX_RUNS_PER_TEXT]]
+            if entries and 0 < len(self.lane_checksums) <= _MAX_LANES:
                 # Earlier releases accept no further field, so the lanes go into an extra pair with the first run's key.
                 # Receivers make a dict of the pairs, in which the real pair replaces this one.
                 first_key, _ = entries[0]
-                entries.insert(0, (first_key, [*self.workflows]))
-            yield encode([0 if start else self.ready, *common_fields, entries])
+                entries.insert(0, (first_key, [*self.lane_checksums]))
+            yield encode([0 if start else self.ready_count, *common_fields, entries])
 
 
 def parse_payloads(texts: Iterable[str]) -> NotifyPayload:
@@ -118,7 +118,9 @@ def parse_payloads(texts: Iterable[str]) -> NotifyPayload:
         # `NotifyPayload.texts` may have put the checksums of the lanes into the first pair.
         _, first_value = runs[0] if runs else (None, None)
         lane_checksums = set(first_value) if isinstance(first_value, list) else set()
-        merged.add(NotifyPayload(dict(runs), ready, due_at, has_deleted, has_worker_changes, workflows=lane_checksums))
+        merged.merge(
+            NotifyPayload(dict(runs), ready, due_at, has_deleted, has_worker_changes, lane_checksums=lane_checksums)
+        )
     return merged
 
 

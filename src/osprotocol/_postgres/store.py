@@ -27,21 +27,21 @@ from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import RunState
-from osprotocol._postgres.caller.commits import CallerCommits
+from osprotocol._postgres.caller.commits import CallerCommitWatcher
 from osprotocol._postgres.caller.transaction import add_starters, find_joined, query_on, store_start
 from osprotocol._postgres.changes.follower import Follower
 from osprotocol._postgres.changes.heartbeat import Heartbeat
 from osprotocol._postgres.changes.listener import NotificationListener
-from osprotocol._postgres.commits.transaction import OutdatedError, PostgresTransaction, WrongAssumptionError
+from osprotocol._postgres.commits.transaction import PostgresTransaction, StaleStateError, WrongAssumptionError
 from osprotocol._postgres.connections.address import Address
-from osprotocol._postgres.connections.arrays import texts
-from osprotocol._postgres.connections.connection import CANCELLED, Connection, failure_of, log_repeat
+from osprotocol._postgres.connections.arrays import text_array
+from osprotocol._postgres.connections.connection import CANCEL_ERRORS, Connection, log_repeat, translate_error
 from osprotocol._postgres.connections.failover import Failover, open_first_connection
-from osprotocol._postgres.connections.pipeline import Binary, Result, SqlStatement
+from osprotocol._postgres.connections.pipeline import BinaryArguments, SqlStatement, StatementResult
 from osprotocol._postgres.connections.settings import NO_TIMEOUTS, idle_timeout_after
 from osprotocol._postgres.connections.write_connections import WriteConnections
 from osprotocol._postgres.indexes import IndexBuilder, unfinished_indexes
-from osprotocol._postgres.keys import Keys
+from osprotocol._postgres.keys import KeyGenerator
 from osprotocol._postgres.migrations import migrate
 from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.queries import DIALECT, Queries
@@ -52,18 +52,18 @@ from osprotocol._store.transaction import Change, Operation, Transaction
 from osprotocol._tracing.error_log import is_interrupt
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
-_TURNS_S: Final = 1.0
+_TURN_LOCK_PERIOD_S: Final = 1.0
 """How long commits take the turn lock after one of them timed out on an advisory lock. See
 `PostgresTransaction.lock`."""
-_TRIES: Final = 100
+_MAX_TRIES: Final = 100
 """Each conflict means that another process made progress, so this bound only guards against our own bugs."""
-_RESTING_BEAT_S: Final = 15.0
+_RESTING_HEARTBEAT_INTERVAL_S: Final = 15.0
 """How often a resting store still runs the heartbeat query, which keeps its clock in step with the server."""
 T = TypeVar("T")
-Save = Callable[[Address, Path, int], None]
+BackupFunction = Callable[[Address, Path, int], None]
 """Copies the schema at an address into a new file. Its last argument is the current time."""
-_COLLISIONS = (
-    OutdatedError,
+_CONFLICT_ERRORS = (
+    StaleStateError,
     errors.UniqueViolation,
     errors.DivisionByZero,
     errors.DeadlockDetected,
@@ -76,7 +76,7 @@ of its runs was deleted.
 """
 
 
-class Store(Follower):
+class PostgresStore(Follower):
     """One process's handle on a PostgreSQL database. It implements the protocol in `_store/interface.py`.
 
     Creating it connects to the server, migrates the schema and starts the background threads.
@@ -93,7 +93,9 @@ class Store(Follower):
     is_local = False
     is_contended = False
 
-    def __init__(self, address: Address, clock: Clock, durability: str = "full", save: Save | None = None) -> None:
+    def __init__(
+        self, address: Address, clock: Clock, durability: str = "full", save: BackupFunction | None = None
+    ) -> None:
         super().__init__()
         self.address = address
         self.clock = clock
@@ -101,50 +103,50 @@ class Store(Follower):
         self.heartbeat = Heartbeat(self._replication)
         self._is_synced = durability != "off"
         self._save = save
-        self._process = ForkGuard()
+        self._fork_guard = ForkGuard()
         self._queries = Queries(address.schema)
         self._channel = f"osprotocol {address.schema}"
         self._closed = False
         # This is None unless the event loop is blocked in `wait_until_sending`.
         self._sending: threading.Event | None = None
-        self._takes_turns_until_s = 0.0
+        self._use_turn_lock_until_s = 0.0
         # Carries `PostgresTransaction.had_rare_keys` from one commit to the next.
         self._had_rare_keys = False
-        self._readings: list[PostgresReader] = []
+        self._readers: list[PostgresReader] = []
         first_connection = open_first_connection(self._new_connection, self._set_up)
-        self._failover = Failover(self._new_connection, self._is_behind, self._on_new_server)
-        self._writers = WriteConnections(self._failover.watched(first_connection), self._failover.reconnect)
+        self._failover = Failover(self._new_connection, self._server_is_behind, self._on_new_server)
+        self._write_connections = WriteConnections(self._failover.register(first_connection), self._failover.reconnect)
         self.loop_reader = self._new_reader(self._failover.connect)
-        self._caller_commits = CallerCommits(
+        self._caller_commits = CallerCommitWatcher(
             self._failover.connect,
             # The listener ignores notifications from this process's write connections, but must receive these. So a
             # write connection is borrowed only while the listener rests.
-            lambda check: self.is_resting and self.on_idle_connection(check),
+            lambda check: self.is_resting and self.with_idle_connection(check),
             self._channel,
         )
         self._listener = NotificationListener(
             address,
             self.watermark,
             self.heartbeat,
-            lambda: self._failover.watched(self._new_listener_connection()),
+            lambda: self._failover.register(self._new_listener_connection()),
             self._channel,
             may_listen=address.listen != "off",
             on_changes=self.read_changes,
-            on_beat=self.beat,
+            on_beat=self.send_heartbeat,
             on_readable=self.wake_readers,
-            on_rest=self._rest,
+            on_rest=self._maintain_while_resting,
             # These are lambdas, because the engine replaces `change_filter` after the store is created.
             is_needed=lambda: self.change_filter.is_waiting(),
             may_lag=lambda: self.change_filter.may_lag() and not self.signal_by_run,
-            own_backends=self._writers.backends,
+            own_backends=self._write_connections.backend_pids,
         )
-        self._indexes = IndexBuilder(address, self._queries)
+        self._index_builder = IndexBuilder(address, self._queries)
 
     def _set_up(self, connection: Connection) -> None:
         """Migrate the schema, and read the store's initial state. This is repeated if the connection is lost."""
         migrate(connection, self.address)
         self._queries.lacks_indexes = bool(unfinished_indexes(connection, self.address))
-        self._keys = Keys(connection.backend)
+        self._keys = KeyGenerator(connection.backend_pid)
         # Read the heartbeats at once, so that a joining worker can claim orphaned runs without delay.
         self.heartbeat.beat(connection, self.clock)
         self._skip_journal(connection)
@@ -180,7 +182,7 @@ class Store(Follower):
             EngineClosedError: the store is closed.
             ForkedProcessError: the store was inherited through a fork.
         """
-        self._process.check()
+        self._fork_guard.check()
         if self._closed:
             raise EngineClosedError()
 
@@ -190,19 +192,19 @@ class Store(Follower):
     def close(self) -> None:
         """Stop the background threads and close all connections. Committed data stays."""
         # A forked child shares the sockets with its parent, which still needs them.
-        if not self._process.is_here:
+        if not self._fork_guard.is_same_process:
             return
         with self.lock:
             if self._closed:
                 return
             self._closed = True
-        self._indexes.close()
+        self._index_builder.close()
         self._caller_commits.close()
         self._listener.close()
-        for reader in self._readings:
+        for reader in self._readers:
             reader.release()
-        self._writers.close()
-        self._failover.end()
+        self._write_connections.close()
+        self._failover.close()
 
     # ------------------------------------------------------------------ writing
 
@@ -218,7 +220,7 @@ class Store(Follower):
         """
         batch = CommitBatch(operations)
         batch.external_changes = self.change_queue.take()
-        failure = self._try(batch)
+        failure = self._commit_with_retries(batch)
         cause = None if failure is None else failure.__cause__
         # An operational error, such as a full disk, is not the fault of one operation, so splitting would not help.
         if isinstance(cause, psycopg.Error) and not isinstance(cause, psycopg.OperationalError):
@@ -230,7 +232,7 @@ class Store(Follower):
 
         The blocking client starts runs this way. The changes are not reported to the event loop.
         """
-        failure = self._try(CommitBatch([operation]), is_alone=True)
+        failure = self._commit_with_retries(CommitBatch([operation]), is_alone=True)
         cause = None if failure is None else failure.__cause__
         if cause is not None and not isinstance(cause, psycopg.Error):
             # The caller's signal handler has raised this, and the caller must get it unwrapped.
@@ -243,58 +245,58 @@ class Store(Follower):
         sending.wait(timeout_s)
         self._sending = None
 
-    def _try(self, batch: CommitBatch, *, is_alone: bool = False) -> OSProtocolError | None:
+    def _commit_with_retries(self, batch: CommitBatch, *, is_alone: bool = False) -> OSProtocolError | None:
         """Decide and write the whole batch, trying again after each conflict, timeout or lost connection.
 
         `is_alone` is True for `commit_alone`. Returns None after a commit. Otherwise returns the error that prevented
         the commit, which every operation of the batch also gets.
         """
-        retry_state = _Precautions()
-        current_try: _Try | None = None
+        retry_state = _RetryState()
+        current_try: _CommitTry | None = None
         connection: Connection | None = None
         try:
-            for _ in range(_TRIES):
+            for _ in range(_MAX_TRIES):
                 self.check_usable()
                 if connection is None or connection.is_lost:
-                    connection = self._writers.take()
+                    connection = self._write_connections.take()
                 current_try = self._begin_try(connection, batch.operations, retry_state)
                 try:
                     committed = self._decide_and_write(connection, current_try, retry_state, is_alone=is_alone)
                 except WrongAssumptionError:
                     retry_state.may_assume = False
-                except (OutdatedError, psycopg.Error) as error:
+                except (StaleStateError, psycopg.Error) as error:
                     if not self._recover(connection, error, current_try, retry_state):
                         raise
                     # The cached states may be stale, so the next try reads its runs from the database.
                     self.owned.clear()
                 else:
-                    self._announce(batch, committed, is_alone=is_alone)
+                    self._publish_commit(batch, committed, is_alone=is_alone)
                     return None
-            raise StoreError(self.address.shown, f"{_TRIES} tries in a row conflicted with other processes")
+            raise StoreError(self.address.display_url, f"{_MAX_TRIES} tries in a row conflicted with other processes")
         except Exception as error:  # noqa: BLE001 - any error fails this batch, never the writer's thread
             if connection is not None:
                 with contextlib.suppress(psycopg.Error):
                     connection.end("ROLLBACK")
             self.owned.clear()
             transaction = None if current_try is None else current_try.transaction
-            return batch.fail(transaction, failure_of(error, self.address.shown), error)
+            return batch.fail(transaction, translate_error(error, self.address.display_url), error)
         finally:
             if connection is not None:
-                self._writers.give_back(connection)
+                self._write_connections.release(connection)
 
-    def _begin_try(self, connection: Connection, operations: list[Operation], retry_state: _Precautions) -> _Try:
+    def _begin_try(self, connection: Connection, operations: list[Operation], retry_state: _RetryState) -> _CommitTry:
         """Create the transaction for one try. Nothing is sent to the server yet."""
         transaction = PostgresTransaction(connection, self.address.schema, self._keys, self.owned, self.clock.now())
         begun_at_s = monotonic_s()
         # The query that verifies an assumption needs the indexes.
         transaction.may_assume = retry_state.may_assume and not self._queries.lacks_indexes
-        transaction.takes_turn = begun_at_s < self._takes_turns_until_s
+        transaction.uses_turn_lock = begun_at_s < self._use_turn_lock_until_s
         transaction.had_rare_keys = self._had_rare_keys
-        return _Try(transaction, operations, begun_at_s)
+        return _CommitTry(transaction, operations, begun_at_s)
 
     def _decide_and_write(
-        self, connection: Connection, current_try: _Try, retry_state: _Precautions, *, is_alone: bool
-    ) -> _Committed:
+        self, connection: Connection, current_try: _CommitTry, retry_state: _RetryState, *, is_alone: bool
+    ) -> _CommitResult:
         """Run the operations and commit them, unless an earlier try that was in doubt turns out to be committed.
 
         In that case this try is rolled back, and the earlier one is returned in its place.
@@ -310,32 +312,36 @@ class Store(Follower):
             # would then overwrite the error.
             raise error
         self.before_commit(transaction)
-        earlier_commit = next((commit for commit in retry_state.doubtful if commit.transaction.is_in(connection)), None)
+        earlier_commit = next(
+            (commit for commit in retry_state.commits_in_doubt if commit.transaction.was_committed(connection)), None
+        )
         if earlier_commit is not None:
             connection.end("ROLLBACK")
-            transaction = current_try.transaction = earlier_commit.restored()
-            if transaction.predicted is not None:
-                transaction.identify_predicted(connection.rows("identity_of_run", (transaction.predicted,)))
+            transaction = current_try.transaction = earlier_commit.restore_results()
+            if transaction.predicted_key is not None:
+                transaction.complete_predicted(connection.rows("identity_of_run", (transaction.predicted_key,)))
             gaps = self._read_gaps(connection, transaction)
             unsent_payload = transaction.notify_payload(self.owned.worker_key)
         else:
             transaction.check_unchanged()
             gaps = self._read_gaps(connection, transaction)
             current_try.is_sent = True
-            unsent_payload = self._send(connection, transaction)
+            unsent_payload = self._send_commit(connection, transaction)
         # In both cases the outcome depends on rows that are visible, but that no commit of this try has replicated.
-        if earlier_commit is not None or transaction.rests_on_reads(current_try.operations):
-            self._replication.confirm(connection)
-        return _Committed(transaction, gaps, unsent_payload)
+        if earlier_commit is not None or transaction.depends_on_reads(current_try.operations):
+            self._replication.wait_until_durable(connection)
+        return _CommitResult(transaction, gaps, unsent_payload)
 
-    def _recover(self, connection: Connection, error: Exception, failed_try: _Try, retry_state: _Precautions) -> bool:
+    def _recover(
+        self, connection: Connection, error: Exception, failed_try: _CommitTry, retry_state: _RetryState
+    ) -> bool:
         """Prepare for another try after a conflict, a timeout or a lost server. Return False for any other error."""
-        if isinstance(error, (*_COLLISIONS, *CANCELLED)):
+        if isinstance(error, (*_CONFLICT_ERRORS, *CANCEL_ERRORS)):
             # Such a timeout is the short one with which `PostgresTransaction.lock` avoids deadlocks.
-            if isinstance(error, errors.LockNotAvailable) and failed_try.transaction.may_give_way:
-                self._takes_turns_until_s = monotonic_s() + _TURNS_S
-            elif isinstance(error, CANCELLED):
-                log_repeat(self.address.shown, "commit", error)
+            if isinstance(error, errors.LockNotAvailable) and failed_try.transaction.uses_short_lock_timeout:
+                self._use_turn_lock_until_s = monotonic_s() + _TURN_LOCK_PERIOD_S
+            elif isinstance(error, CANCEL_ERRORS):
+                log_repeat(self.address.display_url, "commit", error)
                 retry_state.timeouts |= NO_TIMEOUTS
             with contextlib.suppress(psycopg.OperationalError):  # the next try notices a lost connection
                 connection.end("ROLLBACK")
@@ -349,25 +355,25 @@ class Store(Follower):
             # The commit is in doubt. If it was stored, its events reveal that, either in the next try or after that try
             # has conflicted with them.
             if failed_try.is_sent:
-                retry_state.doubtful.append(_Sent(failed_try.transaction, failed_try.operations))
+                retry_state.commits_in_doubt.append(_CommitInDoubt(failed_try.transaction, failed_try.operations))
             retry_state.timeouts |= idle_timeout_after(monotonic_s() - failed_try.begun_at_s)
             return True
         return False
 
-    def _announce(self, batch: CommitBatch, committed: _Committed, *, is_alone: bool) -> None:
+    def _publish_commit(self, batch: CommitBatch, committed: _CommitResult, *, is_alone: bool) -> None:
         """Record a commit's changes in `batch` and in this store, and queue its notification if that is unsent."""
         transaction, gaps, unsent_payload = committed
         # The gaps come after the changes that notifications have already announced.
         merge_changes(batch.external_changes, gaps)
         # Nobody reports the changes of `commit_alone` to the event loop. If it changed existing runs, they are not
         # marked as seen, so that the next scan of the journal delivers the changes.
-        is_left_to_scan = is_alone and not all(run.is_new for run in transaction.altered)
+        is_left_to_scan = is_alone and not all(run.is_new for run in transaction.dirty_runs)
         if not is_left_to_scan:
-            self._succeed(batch, transaction)
+            self._apply_commit(batch, transaction)
         if unsent_payload is not None:
             self._listener.send(unsent_payload)
 
-    def _send(self, connection: Connection, transaction: PostgresTransaction) -> NotifyPayload | None:
+    def _send_commit(self, connection: Connection, transaction: PostgresTransaction) -> NotifyPayload | None:
         """Commit, and notify other processes in the same round trip if that is urgent and possible.
 
         Returns the payload that the listener must still send, or None if there is none.
@@ -383,8 +389,8 @@ class Store(Follower):
         )
         if (sending := self._sending) is not None:
             sending.set()
-        result: Result | None
-        if transaction.predicted is not None and statement is not None:
+        result: StatementResult | None
+        if transaction.predicted_key is not None and statement is not None:
             result, is_notified = transaction.commit_predicted(statement), False
         # Behind a pooler, the listener could not recognize a notification from this connection as our own, so it sends
         # the notification itself unless it is resting.
@@ -398,7 +404,7 @@ class Store(Follower):
 
     def _commit_and_notify(
         self, connection: Connection, statement: SqlStatement | None, payload: NotifyPayload
-    ) -> tuple[Result | None, bool]:
+    ) -> tuple[StatementResult | None, bool]:
         """Commit, and send `payload` together with the listener's queued payload in the same round trip.
 
         Returns the result of `statement`, and whether the notification was sent.
@@ -406,15 +412,15 @@ class Store(Follower):
         queued_payload, is_notified = self._listener.take_unsent(), False
         try:
             if queued_payload is not None:
-                payload.add(queued_payload)
-            arguments = Binary([self._channel.encode(), texts([*payload.texts()])])
+                payload.merge(queued_payload)
+            arguments = BinaryArguments([self._channel.encode(), text_array([*payload.texts()])])
             result, is_notified = connection.commit(statement, SqlStatement(self._queries["ring"], arguments))
         finally:
             if queued_payload is not None and not is_notified:
                 self._listener.send(queued_payload)
         return result, is_notified
 
-    def _succeed(self, batch: CommitBatch, transaction: PostgresTransaction) -> None:
+    def _apply_commit(self, batch: CommitBatch, transaction: PostgresTransaction) -> None:
         """Copy the changes of a committed transaction into `batch`, and update what this store knows about runs."""
         batch.complete(transaction, self)
         self._had_rare_keys = transaction.had_rare_keys
@@ -422,9 +428,9 @@ class Store(Follower):
             if events:
                 self._newest_written = key, events[-1].number, events[-1].at
             if events or key in batch.external_changes:
-                self._remember(state)
-        if transaction.claimed and (last_ready_run := transaction.last_found) is not None:
-            self._new_runs.learn(last_ready_run)
+                self._mark_seen(state)
+        if transaction.claimed and (last_ready_run := transaction.last_ready_run) is not None:
+            self._new_run_predictor.learn(last_ready_run)
         if transaction.has_deleted:
             # The run with the newest seen event may be among the deleted ones, and would then look lost in a failover.
             self._newest_seen = 0, 0
@@ -453,7 +459,7 @@ class Store(Follower):
 
     # --------------------------------------------------------- other processes
 
-    def beat(self, connection: Connection) -> None:
+    def send_heartbeat(self, connection: Connection) -> None:
         """Send a heartbeat, read those of other workers, and close idle connections. Runs on the listener's thread."""
         revision = self.heartbeat.revision
         if not self.heartbeat.beat(connection, self.clock):
@@ -461,40 +467,40 @@ class Store(Follower):
         if self.heartbeat.revision != revision and self.owned.worker_key is not None:
             self.wake_readers()
         readers_by_last_use = sorted(
-            (reader for reader in self._readings if reader is not self.loop_reader), key=attrgetter("used_at")
+            (reader for reader in self._readers if reader is not self.loop_reader), key=attrgetter("used_at")
         )
         # The most recently used reader keeps its connection.
         for reader in readers_by_last_use[:-1]:
             reader.release_if_idle()
-        self._writers.close_spare()
+        self._write_connections.close_spare()
 
-    def _rest(self) -> None:
+    def _maintain_while_resting(self) -> None:
         """Close spare connections and keep the clock correct. The listener calls this regularly while it rests."""
         self._has_rested = True
         # Copy first, so that a run that another thread begins to watch after the check stays in the set.
         newly_watched = self._newly_watched.copy()
         if not self.change_filter.is_waiting():
             self._newly_watched -= newly_watched
-        for reader in self._readings:
+        for reader in self._readers:
             reader.release_if_idle()
-        self._writers.close_spare()
-        if monotonic_s() - self.heartbeat.beaten_at > _RESTING_BEAT_S:
-            self.on_idle_connection(self.beat)
-            if self.on_idle_connection(self._is_behind):
+        self._write_connections.close_spare()
+        if monotonic_s() - self.heartbeat.last_sent_at > _RESTING_HEARTBEAT_INTERVAL_S:
+            self.with_idle_connection(self.send_heartbeat)
+            if self.with_idle_connection(self._server_is_behind):
                 self._newest_seen = 0, 0  # The server is the same, so the run was deleted and not lost in a failover.
 
-    def on_idle_connection(self, function: Callable[[Connection], T]) -> T | None:
+    def with_idle_connection(self, function: Callable[[Connection], T]) -> T | None:
         """Call `function` with an idle write connection, and return its result.
 
         Returns None if all write connections are in use or lost, or if the function raises an error of psycopg.
         """
-        connection = self._writers.take_idle()
+        connection = self._write_connections.take_idle()
         if connection is not None:
             try:
                 with contextlib.suppress(psycopg.Error):  # the next commit or read reports it
                     return function(connection)
             finally:
-                self._writers.give_back(connection)
+                self._write_connections.release(connection)
         return None
 
     @property
@@ -507,7 +513,7 @@ class Store(Follower):
     def watch(self, key: int) -> None:
         self._newly_watched.add(key)
         if (missed := self.missed_notification(key)) is not None:
-            self._listener.repeat(missed)
+            self._listener.deliver_locally(missed)
 
     def poll(self) -> dict[int, Change] | None:
         """Remove and return the queued changes of other processes, by run key; None while a commit is in progress."""
@@ -531,8 +537,8 @@ class Store(Follower):
         return self._new_reader(self._failover.reconnect)
 
     def _new_reader(self, connect: Callable[[], Connection]) -> PostgresReader:
-        reader = PostgresReader(self.address.shown, connect, self.watermark, self._replication, self.check_usable)
-        self._readings.append(reader)
+        reader = PostgresReader(self.address.display_url, connect, self.watermark, self._replication, self.check_usable)
+        self._readers.append(reader)
         return reader
 
     def shrink(self) -> bool:
@@ -546,7 +552,7 @@ class Store(Follower):
 
 
 @dataclass(slots=True)
-class _Try:
+class _CommitTry:
     """One try at committing a batch.
 
     Attributes:
@@ -563,35 +569,36 @@ class _Try:
 
 
 @dataclass(slots=True)
-class _Precautions:
+class _RetryState:
     """What the next try of a batch does differently, because of how earlier tries failed.
 
     Attributes:
         may_assume: False once an assumption that saves a read has been wrong.
         timeouts: the server's timeout settings to override, because they may have ended a try.
-        doubtful: the tries that are in doubt. If one of them was committed, the batch must not be written again.
+        commits_in_doubt: the tries that are in doubt. If one of them was committed, the batch must not be written
+            again.
     """
 
     may_assume: bool = True
     timeouts: dict[str, str] = field(default_factory=dict)
-    doubtful: list[_Sent] = field(default_factory=list)
+    commits_in_doubt: list[_CommitInDoubt] = field(default_factory=list)
 
 
-class _Committed(NamedTuple):
+class _CommitResult(NamedTuple):
     """The result of a successful try.
 
     Attributes:
         transaction: the committed transaction.
         gaps: by run key, the changes that other processes made before this commit and that this process had not seen.
-        unsent: the notification that has yet to be sent, if any.
+        unsent_payload: the notification that has yet to be sent, if any.
     """
 
     transaction: PostgresTransaction
     gaps: dict[int, Change]
-    unsent: NotifyPayload | None
+    unsent_payload: NotifyPayload | None
 
 
-class _Outcome(NamedTuple):
+class _OperationOutcome(NamedTuple):
     """What an operation returned or raised in one try. It is saved here, because the next try overwrites both."""
 
     operation: Operation
@@ -599,14 +606,14 @@ class _Outcome(NamedTuple):
     error: BaseException | None
 
 
-class _Sent:
+class _CommitInDoubt:
     """A transaction whose commit was sent but never acknowledged, with the results of its operations."""
 
     def __init__(self, transaction: PostgresTransaction, operations: list[Operation]) -> None:
         self.transaction = transaction
-        self._outcomes = [_Outcome(operation, operation.result, operation.error) for operation in operations]
+        self._outcomes = [_OperationOutcome(operation, operation.result, operation.error) for operation in operations]
 
-    def restored(self) -> PostgresTransaction:
+    def restore_results(self) -> PostgresTransaction:
         """Put the saved results back into the operations, and return the transaction, which proved to be committed."""
         for operation, result, error in self._outcomes:
             operation.result, operation.error = result, error

@@ -26,32 +26,32 @@ from osprotocol._foundation.frozen_time import shown_now
 from osprotocol._foundation.retry_after import delay_us_of
 from osprotocol._introspection.call_sites import called
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._lifecycle.positions import after, group_of
-from osprotocol._lifecycle.spending import is_limited
-from osprotocol._runtime.callback_variables import Variables, VariableSearch
+from osprotocol._lifecycle.positions import group_of, next_position
+from osprotocol._lifecycle.spending import is_under_budget
+from osprotocol._runtime.callback_variables import CallbackVariables, VariableSearch
 from osprotocol._runtime.calls.compare import AcceptAs, Difference
-from osprotocol._runtime.calls.describe import TOPIC, Arguments, Scope
+from osprotocol._runtime.calls.describe import TOPIC_ATTRIBUTE, Arguments, ModuleScope
 from osprotocol._runtime.compat.old_journals import counts_generated_values
-from osprotocol._runtime.compat.old_tool_calls import LoneVerdicts, has_old_try, has_only_verdicts_after
+from osprotocol._runtime.compat.old_tool_calls import VerdictMarkerCheck, has_old_try, has_only_verdicts_after
 from osprotocol._runtime.core.attempt import Attempt, executing_attempt
 from osprotocol._runtime.core.pools.parts import StepParts
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.hosting.hosted import Hosted, hosting, recent_snapshots
 from osprotocol._runtime.hosting.numbering import subject_of_next
 from osprotocol._runtime.hosting.parallel_calls import ParallelCalls as ParallelCalls
-from osprotocol._runtime.hosting.topics import FirstSeen, current_topic, subject_and_topic
+from osprotocol._runtime.hosting.topics import InitialDigests, current_topic, subject_and_topic
 from osprotocol._runtime.operations.context import recorded_value
 from osprotocol._runtime.operations.requests.inputs import InterruptAnswer as InterruptAnswer
 from osprotocol._runtime.operations.steps.call_timeouts import CallTimeouts
-from osprotocol._runtime.operations.steps.retries import NOT_BEFORE
+from osprotocol._runtime.operations.steps.retries import MIN_DELAY_ATTRIBUTE
 from osprotocol._runtime.operations.steps.sharing_codec import SharingCodec
 from osprotocol._runtime.operations.steps.tool_calls import MarkerStorage, next_storage
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.shared_state import SharedState
-from osprotocol._runtime.stored.events import SKIPPED_ANSWER, STOPPED_TURN
-from osprotocol._runtime.stored.markers import WHOLE_RUN, AdapterPath, ToolCall, Verdict
+from osprotocol._runtime.stored.events import SKIPPED_ANSWER, STOPPED_TURN_PREFIX
+from osprotocol._runtime.stored.markers import WHOLE_RUN, AdapterPath, ToolCallRecord, ToolVerdict
 from osprotocol._runtime.subjects import short_digest, subject_of
-from osprotocol._runtime.watchers import on_library_task
+from osprotocol._runtime.watchers import library_task_callbacks
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol._values.json import decode, encode
 from osprotocol.codec import StepCodec
@@ -61,7 +61,7 @@ from osprotocol.protocol.limit import Limit
 from osprotocol.workflow import step
 
 T = TypeVar("T")
-_GONE = "the run no longer runs here"
+_GONE_MESSAGE = "the run no longer runs here"
 _STEP_ORIGIN = "osprotocol.agents._hosted", "as_step.<locals>.run"
 """The module and name of the function of every adapter's step. Stored digests cover them, so they never change."""
 _SKIPPED_ANSWER = AcceptAs(SKIPPED_ANSWER, None)
@@ -90,12 +90,12 @@ class WorkflowRun:
     @property
     def key_prefix(self) -> str:
         """The prefix of the idempotency keys of the run's steps. A fork has a different prefix."""
-        return self._attempt.claim.state.root_of_steps
+        return self._attempt.claim.state.step_key_prefix
 
     @property
     def retry_id(self) -> str:
         """An id that is the same in every pass until the run is retried."""
-        return f"{self._attempt.claim.id} {self._attempt.history.retry_event}"
+        return f"{self._attempt.claim.id} {self._attempt.history.retry_event_number}"
 
     @property
     def has_more_to_replay(self) -> bool:
@@ -120,43 +120,43 @@ class WorkflowRun:
     @property
     def has_budget(self) -> bool:
         """Whether the run is limited by its own budget or by that of an ancestor."""
-        return is_limited(self._attempt.claim.state.policy)
+        return is_under_budget(self._attempt.claim.state.policy)
 
     def past_operations(self) -> Iterator[PastOperation]:
         """Yield the operations that have a position in the journal."""
-        return _past(self._attempt, self._attempt.history.recorded.values())
+        return _past_operations(self._attempt, self._attempt.history.recorded.values())
 
     def reusable_approvals(self) -> Iterator[PastOperation]:
         """Yield the approvals that a retry has removed from their positions, and may still reuse."""
-        return _past(self._attempt, self._attempt.history.reusable.with_name("request", "approval"))
+        return _past_operations(self._attempt, self._attempt.history.reusable.with_name("request", "approval"))
 
     def lookahead(self) -> Callable[[], Upcoming] | None:
         """Return a function that peeks at the branch's next records, or None in hosted code, which has no order."""
         attempt = self._attempt
-        branch = attempt.scheduler.branch_here()
+        branch = attempt.scheduler.current_branch()
         if branch is None:
             return None
 
         def peek() -> Upcoming:
             position = f"{branch.prefix}{branch.count + 1}"
             first = _past_or_none(attempt, attempt.history.recorded.get(position))
-            second = _past_or_none(attempt, attempt.history.recorded.get(after(position)))
+            second = _past_or_none(attempt, attempt.history.recorded.get(next_position(position)))
             return Upcoming(first, second, attempt.history.has_passed(position))
 
         return peek
 
     def has_lone_verdicts(self) -> bool:
         """Return whether an earlier pass has stored a verdict on its own, outside the record of a tool call."""
-        return self.local(LoneVerdicts).exist_in(self._attempt.history)
+        return self.local(VerdictMarkerCheck).has_verdicts(self._attempt.history)
 
-    def is_passed_by_release(self) -> bool:
+    def was_passed_by_old_release(self) -> bool:
         """Return whether release 0.3.0 continued past this point. It did not record calls that a guard blocked."""
         if not self.has_more_to_replay:
             return False
         last = self._attempt.cursor.last_delivered
-        return has_only_verdicts_after(self._attempt.history, last, self.local(LoneVerdicts))
+        return has_only_verdicts_after(self._attempt.history, last, self.local(VerdictMarkerCheck))
 
-    def is_begun_by_release(self, running: AgentStep) -> bool:
+    def was_begun_by_old_release(self, running: AgentStep) -> bool:
         """Return whether a release up to 0.3.0 began an earlier try of a step.
 
         Those releases gave the step's idempotency key to all tool calls in the step, and recorded none of them.
@@ -182,7 +182,7 @@ class WorkflowRun:
     def delay_parking(self, seconds: float) -> Callable[[], None]:
         """Keep the run in memory for up to `seconds`, and return a function that ends the delay early."""
         loop = self._attempt.worker.loop
-        end_delay = self._attempt.scheduler.expect(self._attempt.pump, is_busy=True, for_outcome=False)
+        end_delay = self._attempt.scheduler.track_work(self._attempt.pump, is_busy=True, for_outcome=False)
 
         def release() -> None:
             # The cancelled timer also serves as a flag, so that the delay ends only once.
@@ -225,12 +225,12 @@ class WorkflowRun:
             return track(warn=lambda _: None, fail=lambda error: error)
         return track(warn=attempt.claim.warn_once, fail=attempt.diagnostics.record)
 
-    def find_variables(self, holders: Iterable[object], libraries: Collection[str]) -> Variables:
+    def find_variables(self, holders: Iterable[object], libraries: Collection[str]) -> CallbackVariables:
         """Return the run's variables that the callbacks in `holders` can change.
 
         `libraries` names the top-level packages whose objects are searched for further callbacks.
         """
-        return VariableSearch(Scope(self._attempt.claim.workflow.function), libraries).find(holders)
+        return VariableSearch(ModuleScope(self._attempt.claim.workflow.function), libraries).find(holders)
 
 
 class Upcoming(NamedTuple):
@@ -307,7 +307,7 @@ class PastOperation:
     @property
     def idempotency_key(self) -> str:
         """The idempotency key of the operation, if it is a step."""
-        return self._record.key or f"{self._attempt.claim.state.root_of_steps}:{self.position}"
+        return self._record.key or f"{self._attempt.claim.state.step_key_prefix}:{self.position}"
 
     @property
     def prompt(self) -> str | None:
@@ -340,22 +340,24 @@ class PastOperation:
         this.
         """
         attempt = self._attempt
-        difference = _WithOwnAdvice(self.position, f"an answer for {self.name}", instead, prompt, {}, _SKIPPED_ANSWER)
+        difference = _DifferenceWithOwnAdvice(
+            self.position, f"an answer for {self.name}", instead, prompt, {}, _SKIPPED_ANSWER
+        )
 
         def stop() -> None:
             if not attempt.claim.is_over:
                 attempt.stop_for_mismatch(difference)
 
         attempt.worker.on_loop(stop)
-        raise asyncio.CancelledError(_GONE)
+        raise asyncio.CancelledError(_GONE_MESSAGE)
 
     def stop_for_missing_tool(self, tool: str, text: str) -> NoReturn:
         """Stop the run until its code has this call's tool again, and raise `CancelledError`. People see `text`."""
         self._attempt.stop_for_mismatch(Difference(self.position, f"tool {tool}", "no such tool", text, {}))
-        raise asyncio.CancelledError(_GONE)
+        raise asyncio.CancelledError(_GONE_MESSAGE)
 
 
-class _WithOwnAdvice(Difference):
+class _DifferenceWithOwnAdvice(Difference):
     """A mismatch whose text already includes advice, so that its prompt omits the standard advice."""
 
     @property
@@ -363,7 +365,7 @@ class _WithOwnAdvice(Difference):
         return self.text
 
 
-def _past(attempt: Attempt, records: Iterable[Recorded]) -> Iterator[PastOperation]:
+def _past_operations(attempt: Attempt, records: Iterable[Recorded]) -> Iterator[PastOperation]:
     return (PastOperation(attempt, record) for record in records)
 
 
@@ -396,7 +398,7 @@ class NextCall(NamedTuple):
     @classmethod
     def of_step(cls, name: str, call: object, content: Any = None) -> NextCall:
         """Describe the step that `call_as_step` would execute for these arguments."""
-        return cls("ctx.step", (step(name=name)(_unused), (call,), {}), content)
+        return cls("ctx.step", (step(name=name)(_placeholder_step), (call,), {}), content)
 
     @classmethod
     def of_host(cls, key: str | None, content: Any = None) -> NextCall:
@@ -409,7 +411,7 @@ class NextCall(NamedTuple):
         return cls("ctx.wait_for_approval", (prompt, None, payload))
 
 
-def _unused(call: object) -> None:
+def _placeholder_step(call: object) -> None:
     """Stand in for the function of a step in a lookup, where only the step's name matters."""
 
 
@@ -448,7 +450,7 @@ class AgentHost:
             if with_nested or group_of(record.position) == self._numbering.position:
                 yield PastOperation(self._attempt, record)
 
-    def knows(self, call: NextCall) -> bool:
+    def has_record(self, call: NextCall) -> bool:
         """Return whether the journal has a record of a call, or of anything in it, that no retry has undone."""
         return self._numbering.knows(*call)
 
@@ -458,7 +460,7 @@ class AgentHost:
 
     def find_replayable(self, call: NextCall) -> list[PastOperation]:
         """Return the record of a call, or else those nested in it, if this pass can replay or reuse them."""
-        return list(_past(self._attempt, self._numbering.records_of(*call)))
+        return list(_past_operations(self._attempt, self._numbering.records_of(*call)))
 
     def takes_new_path(self, place: Any, *, is_recorded: bool) -> bool:
         """Return whether an adapter may behave differently from release 0.2.0 at a point in its code.
@@ -513,7 +515,7 @@ class AgentHost:
 
 def watch_library_tasks(callback: Callable[[str], None]) -> None:
     """Register a callback that gets the name of a library's module whenever that creates a task in hosted code."""
-    on_library_task.append(callback)
+    library_task_callbacks.append(callback)
 
 
 @contextmanager
@@ -542,7 +544,7 @@ def as_first_seen(shared: Any) -> Any:
     attempt = executing_attempt.get()
     if attempt is None or kind_of(shared) == "atom":
         return shared
-    return attempt.local(FirstSeen).digest_of(shared)
+    return attempt.local(InitialDigests).digest_of(shared)
 
 
 # ---------------------------------------------------------------------- steps
@@ -575,30 +577,30 @@ async def call_as_step(
     # `call` is passed only so that it becomes a part of the step's identity.
     async def run(call: object) -> Any:
         try:
-            return await (body() if sharing_codec is None else sharing_codec.watched(body))
+            return await (body() if sharing_codec is None else sharing_codec.run_try(body))
         except Exception as error:
             delay_us = None if attempt is None else delay_us_of(error, shown_now(attempt.worker.clock))
             if delay_us:
-                vars(error)[NOT_BEFORE] = delay_us
+                vars(error)[MIN_DELAY_ATTRIBUTE] = delay_us
             raise
 
     run.__module__, run.__qualname__ = _STEP_ORIGIN
     with nullcontext() if content is None else about(content):
-        vars(run)[TOPIC] = current_topic.get()
+        vars(run)[TOPIC_ATTRIBUTE] = current_topic.get()
         step_function = step(name=name, codec=sharing_codec or codec, **options)(run)
         if sharing_codec is None:
             return await current_context().step(step_function, call)
-        return await sharing_codec.around(lambda: current_context().step(step_function, call))
+        return await sharing_codec.run_call(lambda: current_context().step(step_function, call))
 
 
 def stopped_turn_name(name: str) -> str:
     """Return the name for a step that stores a cancelled agent's work. A retry knows that it undoes nothing."""
-    return STOPPED_TURN + name
+    return STOPPED_TURN_PREFIX + name
 
 
 def is_stopped_turn_name(name: str) -> bool:
     """Return whether a step's name was made by `stopped_turn_name`."""
-    return name.startswith(STOPPED_TURN)
+    return name.startswith(STOPPED_TURN_PREFIX)
 
 
 class AgentStep(Protocol):
@@ -684,7 +686,7 @@ def storage_in_step(*identity: Any) -> CallStorage | None:
     """Return the storage of the tool call that `identity` identifies within the whole run, or None outside a run."""
     digest = digest_of_arguments(*identity)
     attempt = executing_attempt.get()
-    return None if attempt is None else MarkerStorage(attempt, WHOLE_RUN, ToolCall(digest))
+    return None if attempt is None else MarkerStorage(attempt, WHOLE_RUN, ToolCallRecord(digest))
 
 
 def storage_in_code(call: object, tool: str, arguments: Any, *, is_only_verdict: bool = False) -> CallStorage | None:
@@ -693,7 +695,7 @@ def storage_in_code(call: object, tool: str, arguments: Any, *, is_only_verdict:
     Identical calls are numbered in order, so call this once per tool call. With `is_only_verdict`, the storage holds
     only the verdict, in the form that release 0.3.0 used.
     """
-    return next_storage(Verdict if is_only_verdict else ToolCall, call, tool, arguments)
+    return next_storage(ToolVerdict if is_only_verdict else ToolCallRecord, call, tool, arguments)
 
 
 def digest_of_arguments(*arguments: Any) -> str:

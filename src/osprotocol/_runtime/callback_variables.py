@@ -14,105 +14,105 @@ from types import CellType, FunctionType, MethodType
 from typing import Any
 
 from osprotocol._introspection.closures import assigns, cells_of
-from osprotocol._runtime.calls.describe import Scope
+from osprotocol._runtime.calls.describe import ModuleScope
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
 
 
 @dataclass
-class Variables:
+class CallbackVariables:
     """The variables of a run that a set of callbacks can change.
 
     Attributes:
         objects: the objects that the callbacks can change in place, by variable name.
         cells: the closure cells to which the callbacks assign with ``nonlocal``, by variable name.
         seen: every value that the search has visited, by id. Holding the values keeps their ids from being reused.
-        has_installed: whether one of the user's callbacks belongs to an installed package.
+        has_installed_callback: whether one of the user's callbacks belongs to an installed package.
     """
 
     objects: dict[str, Any] = field(default_factory=dict)
     cells: dict[str, CellType] = field(default_factory=dict)
     seen: dict[int, object] = field(default_factory=dict)
-    has_installed: bool = False
+    has_installed_callback: bool = False
 
 
 class VariableSearch:
-    """A single search for `Variables`.
+    """A single search for `CallbackVariables`.
 
     Args:
         scope: what exists outside the run.
         libraries: top-level packages whose objects are not tracked as data, but may hold the user's callbacks.
     """
 
-    def __init__(self, scope: Scope, libraries: Collection[str]) -> None:
+    def __init__(self, scope: ModuleScope, libraries: Collection[str]) -> None:
         self._scope = scope
         self._libraries = libraries
-        self._found = Variables()
+        self._variables = CallbackVariables()
 
-    def find(self, holders: Iterable[object]) -> Variables:
+    def find(self, holders: Iterable[object]) -> CallbackVariables:
         """Return the variables of all callbacks in `holders`, which may be callbacks, containers or library objects."""
         for holder in holders:
             self._search(holder)
-        return self._found
+        return self._variables
 
     def _search(self, value: Any) -> None:
         """Look for callbacks in a value, and collect their variables, bound objects and `partial` arguments."""
-        if id(value) in self._found.seen or kind_of(value) == "atom":
+        if id(value) in self._variables.seen or kind_of(value) == "atom":
             return
-        self._found.seen[id(value)] = value
+        self._variables.seen[id(value)] = value
         if isinstance(value, FunctionType):
-            self._function(value)
+            self._search_function(value)
         elif isinstance(value, MethodType):
-            self._variable("self", value.__self__)
+            self._add_variable("self", value.__self__)
             self._search(value.__func__)
         elif isinstance(value, partial):
             for name, item in (*enumerate(value.args), *value.keywords.items()):
-                self._variable(str(name), item)
+                self._add_variable(str(name), item)
             self._search(value.func)
         elif isinstance(value, dict | list | tuple):
             for item in tuple(value.values() if isinstance(value, dict) else value):
                 self._search(item)
         elif type(value).__module__.partition(".")[0] in self._libraries:
             self._search(attributes_of(value))
-        elif callable(value) and not isinstance(value, type) and self._is_own(value, type(value).__module__):
-            self._variable("self", value)
+        elif callable(value) and not isinstance(value, type) and self._is_user_callback(value, type(value).__module__):
+            self._add_variable("self", value)
 
-    def _is_own(self, callback: Any, module: str) -> bool:
+    def _is_user_callback(self, callback: Any, module: str) -> bool:
         """Return whether a callback is the user's, as opposed to a framework's or an installed decorator's wrapper.
 
-        If the callback is the user's and its module is installed, this also sets `has_installed`.
+        If the callback is the user's and its module is installed, this also sets `has_installed_callback`.
         """
         is_installed = self._scope.is_library(module)
         if self._scope.is_infrastructure(module) or (is_installed and "__wrapped__" in attributes_of(callback)):
             return False
-        self._found.has_installed |= is_installed
+        self._variables.has_installed_callback |= is_installed
         return True
 
-    def _function(self, function: FunctionType) -> None:
+    def _search_function(self, function: FunctionType) -> None:
         """Collect the closure variables and default arguments of a function."""
-        is_user_callback = self._is_own(function, function.__globals__.get("__name__", ""))
+        is_user_callback = self._is_user_callback(function, function.__globals__.get("__name__", ""))
         for name, cell in cells_of(function):
             # A variable of a library, or one that exists outside the run, is not tracked. It may still hold a callback.
             if not is_user_callback or self._scope.reaches(cell):
                 self._search(cell.cell_contents)
             elif not assigns(function.__code__, name):
-                self._variable(name, cell.cell_contents)
-            elif not any(cell is collected for collected in self._found.cells.values()):
-                self._found.cells[_unused(name, self._found.cells)] = cell
+                self._add_variable(name, cell.cell_contents)
+            elif not any(cell is collected for collected in self._variables.cells.values()):
+                self._variables.cells[_unique_name(name, self._variables.cells)] = cell
         if is_user_callback:
             for default in (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()):
-                self._variable("default", default)
+                self._add_variable("default", default)
 
-    def _variable(self, name: str, value: Any) -> None:
+    def _add_variable(self, name: str, value: Any) -> None:
         """Track a variable's value if it is mutable data of this run, or search it if it may hold callbacks."""
         is_library_object = type(value).__module__.partition(".")[0] in self._libraries
         if is_library_object or isinstance(value, FunctionType | MethodType | partial):
             self._search(value)
-        elif kind_of(value) != "atom" and not any(value is collected for collected in self._found.objects.values()):
+        elif kind_of(value) != "atom" and not any(value is collected for collected in self._variables.objects.values()):
             is_osprotocol_object = type(value).__module__.startswith("osprotocol.")  # for example, the workflow's `ctx`
             if not (is_osprotocol_object or self._scope.reaches(value)):
-                self._found.objects[_unused(name, self._found.objects)] = value
+                self._variables.objects[_unique_name(name, self._variables.objects)] = value
 
 
-def _unused(name: str, taken: dict[str, Any]) -> str:
+def _unique_name(name: str, taken: dict[str, Any]) -> str:
     """Return `name`, with as many apostrophes appended as it takes to make a key that is not in `taken`."""
-    return _unused(f"{name}'", taken) if name in taken else name
+    return _unique_name(f"{name}'", taken) if name in taken else name

@@ -76,7 +76,7 @@ def check_no_open_transaction(step: str) -> None:
         raise WorkflowDefinitionError(f"step {step!r}", f"{problem}; put atomic() around each item, and save after it")
 
 
-def stopped_try(step: str) -> asyncio.CancelledError:
+def stopped_try_error(step: str) -> asyncio.CancelledError:
     """Return the error that `save_checkpoint` raises in a try that has ended or was asked to stop.
 
     Such a try must not save, because its last item may have been interrupted. The next try repeats whatever it does
@@ -93,7 +93,7 @@ def dump_checkpoint(step: str, value: Any) -> str:
         LimitExceededError: the JSON is too large.
     """
     description = f"the checkpoint of step {step!r}"
-    if (problem := _find_other_than_json(value, "$", 0)) is not None:
+    if (problem := _find_non_json(value, "$", 0)) is not None:
         raise InvalidValueError(description, (problem,))
     text = encode(value)
     # ASCII has one byte per character, so the usual case needs no encoded copy.
@@ -103,7 +103,7 @@ def dump_checkpoint(step: str, value: Any) -> str:
     return text
 
 
-def _find_other_than_json(value: Any, path: str, depth: int) -> tuple[str, str] | None:
+def _find_non_json(value: Any, path: str, depth: int) -> tuple[str, str] | None:
     """Return the path of the first part of a value that is not JSON data, and what is wrong with it; None if all is."""
     is_finite = isinstance(value, float) and math.isfinite(value)
     if value is None or isinstance(value, int) or is_finite:
@@ -116,6 +116,6 @@ def _find_other_than_json(value: Any, path: str, depth: int) -> tuple[str, str] 
     for key, part in value.items() if isinstance(value, dict) else enumerate(value):
         if isinstance(value, dict) and (not isinstance(key, str) or find_problem(key)):
             return path, f"has the key {key!r:.40}, but JSON has only text keys"
-        if (problem := _find_other_than_json(part, path_to(path, key), depth + 1)) is not None:
+        if (problem := _find_non_json(part, path_to(path, key), depth + 1)) is not None:
             return problem
     return None

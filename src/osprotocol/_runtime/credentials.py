@@ -15,19 +15,19 @@ from collections.abc import Callable
 from typing import Any
 
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
-from osprotocol._values.state.readings import public_in
+from osprotocol._values.state.readings import public_attributes
 from osprotocol._values.state.snapshots import Difference
 
-_NAME = re.compile(
+_CREDENTIAL_NAME = re.compile(
     r"(?i)(^_*|(access|api|auth|bearer|refresh)[_-]?)token$|(api[_-]?key|authorization|jwt|password|secret)$"
 )
 """Matches the names of credentials. It is narrower than the pattern for redaction, because a `page_token` is data."""
-_LIFETIME = re.compile(r"(?i)auth|deadline|exp(ir|$)|issued|logged|refresh|renew|signed|token|ttl|until|valid")
+_LIFETIME_NAME = re.compile(r"(?i)auth|deadline|exp(ir|$)|issued|logged|refresh|renew|signed|token|ttl|until|valid")
 """Matches the names of attributes that describe a credential's validity, such as ``expires_at``.
 
 If a replay restored such an attribute without its credential, the client would not fetch a new one.
 """
-_TOKEN_CHARACTERS = 16
+_MIN_TOKEN_CHARACTERS = 16
 """The minimum length of a credential that is named just ``token``. A shorter value is likely a word or a currency."""
 
 
@@ -55,21 +55,23 @@ def without_renewals(differences: list[Difference], may_be_client: Callable[[Any
     remaining = []
     for difference in differences:
         if (location := (id(difference.node.holder), difference.part)) not in omitted_locations:
-            filtered = _without_renewal(difference) if location in client_locations else difference
+            filtered = _without_credential_attributes(difference) if location in client_locations else difference
             remaining += [filtered] if filtered is difference or filtered.keys else []
     return remaining
 
 
-def _without_renewal(change: Difference) -> Difference:
+def _without_credential_attributes(change: Difference) -> Difference:
     """Return a change of a client's attributes without the private ones, the credentials and their lifetimes."""
-    before, after = public_in(change.before), public_in(change.after)
+    before, after = public_attributes(change.before), public_attributes(change.after)
     secret_names = {
         name for attributes in (before, after) for name, value in attributes.items() if _has_credential(name, value)
     }
 
     def data_in(attributes: dict[str, Any]) -> dict[str, Any]:
         return {
-            name: value for name, value in attributes.items() if name not in secret_names and not _LIFETIME.search(name)
+            name: value
+            for name, value in attributes.items()
+            if name not in secret_names and not _LIFETIME_NAME.search(name)
         }
 
     return change._replace(before=data_in(before), after=data_in(after))
@@ -79,4 +81,6 @@ def _has_credential(name: Any, value: Any) -> bool:
     """Return whether a named value is a credential, or is an object or dict that directly contains one."""
     members = attributes_of(value) if kind_of(value) in ("object", "record") else value if type(value) is dict else {}
     texts = ((str(key), member) for key, member in ((name, value), *members.items()) if type(member) in (str, bytes))
-    return any(_NAME.search(key) and (key != "token" or len(text) >= _TOKEN_CHARACTERS) for key, text in texts)
+    return any(
+        _CREDENTIAL_NAME.search(key) and (key != "token" or len(text) >= _MIN_TOKEN_CHARACTERS) for key, text in texts
+    )

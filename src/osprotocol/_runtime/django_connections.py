@@ -2,7 +2,7 @@
 
 Django opens one connection per thread, and nothing else would close those of steps and callbacks. A connection is
 closed whatever ``CONN_MAX_AGE`` says, because each step thread would keep one, and Django checks its age only when the
-thread is used again. Wrap sync code in `released`, and async code in `released_async`.
+thread is used again. Wrap sync code in `closing_connections`, and async code in `await_and_close_connections`.
 
 Nothing here imports Django unless the program already has.
 """
@@ -27,7 +27,7 @@ from osprotocol.errors import InvalidOptionError
 P = ParamSpec("P")
 T = TypeVar("T")
 
-DJANGO: Final = "django.db"
+DJANGO_MODULE: Final = "django.db"
 """The module whose presence in `sys.modules` shows that Django is in use. Callers test that first to save a call."""
 _POOL_IDLE_S = 1.0
 """How long Django's connection pools must be unused before they are closed."""
@@ -40,7 +40,7 @@ _log = logging.getLogger("osprotocol")
 
 def is_set_up() -> bool:
     """Return whether this process has imported Django's ORM and configured its settings."""
-    if DJANGO not in sys.modules:
+    if DJANGO_MODULE not in sys.modules:
         return False
     from django.conf import settings
 
@@ -61,7 +61,7 @@ def is_in_transaction() -> bool:
     return any(map(open_blocks, connections.all(initialized_only=True)))
 
 
-def step_threads(concurrency: int) -> int:
+def max_step_threads(concurrency: int) -> int:
     """Return how many sync steps a worker may execute at once.
 
     With Django, each step may hold a connection, so the worker's `concurrency` is capped by a default limit and by the
@@ -91,7 +91,7 @@ def step_threads(concurrency: int) -> int:
     return min(upper_bounds)
 
 
-def released() -> ExitStack:
+def closing_connections() -> ExitStack:
     """Return a context manager that closes this thread's connections on exit, and keeps the pools open until then."""
     # `contextmanager` would set the traceback of the block's exception, which fails if that is a frozen dataclass.
     stack = ExitStack()
@@ -101,7 +101,7 @@ def released() -> ExitStack:
     return stack
 
 
-async def released_async(variables: contextvars.Context, awaitable: Awaitable[T]) -> T:
+async def await_and_close_connections(variables: contextvars.Context, awaitable: Awaitable[T]) -> T:
     """Await code in the context `variables` and return its result, then close the connections of the async ORM.
 
     The close is postponed while other steps still use those connections; see `_OrmThread`.
@@ -118,7 +118,7 @@ async def released_async(variables: contextvars.Context, awaitable: Awaitable[T]
             variables.run(close, is_shared=True)
 
 
-def off_the_loop(callback: Callable[..., Any]) -> Callable[..., Awaitable[Any]]:
+def in_orm_thread(callback: Callable[..., Any]) -> Callable[..., Awaitable[Any]]:
     """Wrap a sync callback in an async function that calls it in the thread of the async ORM."""
     from asgiref.sync import sync_to_async
 
@@ -147,7 +147,7 @@ def close(*, is_shared: bool = False, only_dead: bool = False) -> None:
         try:
             if only_dead and (connection.connection is None or connection.is_usable()):
                 continue
-            _close(connection)
+            _close_connection(connection)
         except Exception as error:  # noqa: BLE001 - the outcome of the step stands, whatever the driver raises
             _log.warning("cannot close the connection to Django's database %r: %s", connection.alias, error)
             del connections[connection.alias]
@@ -158,7 +158,7 @@ def close(*, is_shared: bool = False, only_dead: bool = False) -> None:
                 del connections[connection.alias]
 
 
-def _close(connection: Any) -> None:
+def _close_connection(connection: Any) -> None:
     """Close one connection and clear its query log. If it was broken, have its pool check the other connections."""
     is_broken = getattr(connection.connection, "broken", False)
     connection.queries_log.clear()
@@ -247,39 +247,39 @@ class _OrmThread(Executor):
             pools.release()
 
 
-class _Pools:
+class _IdlePoolCloser:
     """Closes Django's PostgreSQL connection pools when no step has executed for a moment.
 
     Django opens new pools on demand. Code that may use a connection runs between `hold` and `release`. Pools are closed
     only in a step process and under `osp`, because elsewhere they may also serve web requests.
 
     Attributes:
-        are_ours: whether only steps use the pools. A step process sets this.
-        _holders: the number of `hold` calls that have not been released.
+        are_only_for_steps: whether only steps use the pools. A step process sets this.
+        _hold_count: the number of `hold` calls that have not been released.
         _was_used: whether `hold` was called since the timer started.
     """
 
     def __init__(self) -> None:
-        self.are_ours = False
+        self.are_only_for_steps = False
         self._lock = threading.Lock()
-        self._holders = 0
+        self._hold_count = 0
         self._was_used = False
         self._timer: threading.Timer | None = None
 
     def hold(self) -> None:
         """Keep the pools open until the matching `release`."""
         with self._lock:
-            self._holders += 1
+            self._hold_count += 1
             self._was_used = True
 
     def release(self) -> None:
         """End a `hold`, and start the idle timer if there are pools that may be closed."""
         with self._lock:
-            self._holders -= 1
-            if self._timer is None and (self.are_ours or process_exit.is_ours) and self._by_alias():
-                self._look_later()
+            self._hold_count -= 1
+            if self._timer is None and (self.are_only_for_steps or process_exit.is_ours) and self._pools_by_alias():
+                self._start_idle_timer()
 
-    def _look_later(self) -> None:
+    def _start_idle_timer(self) -> None:
         """Start the idle timer. The caller must hold the lock."""
         self._was_used = False
         self._timer = threading.Timer(_POOL_IDLE_S, self._close_if_idle)
@@ -288,19 +288,19 @@ class _Pools:
 
     def _close_if_idle(self) -> None:
         with self._lock:
-            if self._holders or self._was_used:
-                self._look_later()
+            if self._hold_count or self._was_used:
+                self._start_idle_timer()
                 return
-            self._timer, pools_by_alias = None, self._by_alias()
+            self._timer, pools_by_alias = None, self._pools_by_alias()
             idle_pools = [pools_by_alias.pop(alias) for alias in list(pools_by_alias)]
         for pool in idle_pools:
             pool.close()
 
     @staticmethod
-    def _by_alias() -> dict[str, Any]:
+    def _pools_by_alias() -> dict[str, Any]:
         """Return Django's own mutable dict of pools by database alias; an empty dict without the PostgreSQL backend."""
         backend = getattr(sys.modules.get("django.db.backends.postgresql.base"), "DatabaseWrapper", None)
         return getattr(backend, "_connection_pools", {})
 
 
-pools: Final = _Pools()
+pools: Final = _IdlePoolCloser()

@@ -17,18 +17,18 @@ from osprotocol._foundation import debugger, limits
 from osprotocol._introspection.tracebacks import user_entries_in
 from osprotocol.errors import RecordedTraceback, TerminalError
 
-_MEMBERS = 5
+_MAX_NAMED_MEMBERS = 5
 """The maximum number of members that the text of an exception group names."""
-_NAMED_ITEMS = 5
+_MAX_NAMED_ITEMS = 5
 """The maximum number of failed items that one error names."""
 REMOTE_TRACEBACK = "__osp_traceback__"
 """The attribute that holds the formatted traceback of an exception from a step process."""
 _FAILED_ITEMS = "__osp_items__"
 """The attribute that lists which of an exception's notes name failed items."""
-_RECORDED = f"{RecordedTraceback.__module__}.{RecordedTraceback.__name__}:"
+_RECORDED_PREFIX = f"{RecordedTraceback.__module__}.{RecordedTraceback.__name__}:"
 # The text of a `RecordedTraceback` is a traceback already, so the line with its class name is removed. Inside an
 # exception group, that line is indented with spaces and bars.
-_HEADING = re.compile(rf"^[ |]*{re.escape(_RECORDED)} *\n", re.MULTILINE)
+_RECORDED_HEADING = re.compile(rf"^[ |]*{re.escape(_RECORDED_PREFIX)} *\n", re.MULTILINE)
 
 
 def text_of(error: BaseException) -> str:
@@ -39,8 +39,10 @@ def text_of(error: BaseException) -> str:
     try:
         text = str(error)
         if isinstance(error, BaseExceptionGroup):
-            members = [f"{type(member).__name__}: {text_of(member)}" for member in error.exceptions[:_MEMBERS]]
-            omitted_count = len(error.exceptions) - _MEMBERS
+            members = [
+                f"{type(member).__name__}: {text_of(member)}" for member in error.exceptions[:_MAX_NAMED_MEMBERS]
+            ]
+            omitted_count = len(error.exceptions) - _MAX_NAMED_MEMBERS
             text = f"{text}: {'; '.join(members)}{f'; and {omitted_count} more' if omitted_count > 0 else ''}"
     except Exception as str_error:  # noqa: BLE001 - the user's code may raise anything
         text = f"(its text cannot be had: {type(str_error).__name__})"
@@ -48,7 +50,7 @@ def text_of(error: BaseException) -> str:
     return text[: limits.TEXT_CHARACTERS].encode("utf-8", "replace").decode()
 
 
-def printed(show: Callable[[object], str], obj: object) -> str:
+def format_safely(show: Callable[[object], str], obj: object) -> str:
     """Return ``show(obj)``, where `show` is `str` or `repr`. If that raises, return ``<ClassName>``."""
     try:
         return show(obj)
@@ -105,7 +107,7 @@ def failed_items_of(error: BaseException) -> list[str]:
             pending += reversed(current.exceptions)
         elif cause is not None:
             pending.append(cause)
-    return list(dict.fromkeys(items))[:_NAMED_ITEMS]
+    return list(dict.fromkeys(items))[:_MAX_NAMED_ITEMS]
 
 
 def traceback_of(error: BaseException, *, include_recorded: bool = True) -> str | None:
@@ -126,9 +128,9 @@ def traceback_of(error: BaseException, *, include_recorded: bool = True) -> str 
     except Exception:  # noqa: BLE001 - a `__getattr__` may raise anything, as that of a restored `HTTPError` does
         stand_in = type(type(error).__name__, (Exception,), {"__module__": type(error).__module__})(text_of(error))
         description = traceback.TracebackException(type(stand_in), stand_in, error.__traceback__)
-    if not _keep_users_frames(description, error, include_recorded=include_recorded):
+    if not _keep_user_frames(description, error, include_recorded=include_recorded):
         return None
-    text = _HEADING.sub("", "".join(description.format())).rstrip().encode("utf-8", "replace").decode()
+    text = _RECORDED_HEADING.sub("", "".join(description.format())).rstrip().encode("utf-8", "replace").decode()
     if len(text) <= limits.TRACEBACK_CHARACTERS:
         return text
     # Keep both ends: the original cause comes first, and the final exception last.
@@ -136,7 +138,7 @@ def traceback_of(error: BaseException, *, include_recorded: bool = True) -> str 
     return f"{text[:half]}\n[... {len(text) - 2 * half} characters ...]\n{text[-half:]}"
 
 
-def _keep_users_frames(
+def _keep_user_frames(
     description: traceback.TracebackException, error: BaseException, *, include_recorded: bool
 ) -> bool:
     """Remove all but the user's frames from the description of an error, its causes and its members.
@@ -154,7 +156,11 @@ def _keep_users_frames(
         described.stack[:] = [summary for summary in described.stack if summary.filename in user_files]
         has_frames = has_frames or bool(described.stack)
         cause = described.__cause__
-        if not include_recorded and cause is not None and next(cause.format_exception_only()).startswith(_RECORDED):
+        if (
+            not include_recorded
+            and cause is not None
+            and next(cause.format_exception_only()).startswith(_RECORDED_PREFIX)
+        ):
             described.__cause__ = None
         pending += [(described.__cause__, raised.__cause__), (described.__context__, raised.__context__)]
         if isinstance(raised, BaseExceptionGroup):

@@ -2,7 +2,7 @@
 
 The root logger's default level is WARNING, so a step's ``logger.info(...)`` would never reach the run's log. Lowering
 that level would also enable the lines of libraries, and of code outside runs. Instead, workers
-(`_engine/worker/log_capture.py`) and step processes wrap `Logger.isEnabledFor` with `enabling`.
+(`_engine/worker/log_capture.py`) and step processes wrap `Logger.isEnabledFor` with `wrap_is_enabled_for`.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ lowest_level = sys.maxsize
 """The lowest ``log_level`` among the open workers, which set it; `sys.maxsize` if there is no worker."""
 
 
-def loggers_reached(logger: logging.Logger) -> list[logging.Logger]:
+def propagation_chain(logger: logging.Logger) -> list[logging.Logger]:
     """Return a logger, followed by the ancestors to which its records propagate."""
-    return [logger, *(loggers_reached(logger.parent) if logger.propagate and logger.parent else ())]
+    return [logger, *(propagation_chain(logger.parent) if logger.propagate and logger.parent else ())]
 
 
 def is_only_for_runs(logger: logging.Logger, level: int) -> bool:
@@ -47,7 +47,7 @@ def is_only_for_runs(logger: logging.Logger, level: int) -> bool:
     return logger is logging.root
 
 
-def enabling(original: Callable[..., bool], is_in_run: Callable[[], object]) -> Callable[..., bool]:
+def wrap_is_enabled_for(original: Callable[..., bool], is_in_run: Callable[[], object]) -> Callable[..., bool]:
     """Return a wrapper of `Logger.isEnabledFor` that also enables the application's lines inside runs.
 
     Args:

@@ -19,11 +19,11 @@ from osprotocol._introspection.tracebacks import TracebackEntry, build_traceback
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, failed_items_of, text_of
 from osprotocol._text.alerts import Cause
 from osprotocol._values.redaction import redact_text
-from osprotocol._values.tagged.data import STAND_IN
+from osprotocol._values.tagged.data import STAND_IN_MARKER
 from osprotocol.errors import RecordedTraceback, StepFailedError, StepTimedOutError
 
 _MOST_ERRORS, _MOST_FRAMES = 30, 100
-_HEADING = "Traceback (most recent call last):\n"
+_TRACEBACK_HEADING = "Traceback (most recent call last):\n"
 _GROUP_HEADING = "+ Exception Group Traceback"
 _FRAME = re.compile(r'^  File "(.+)", line (\d+),? in (.+)$', re.MULTILINE)
 
@@ -86,13 +86,13 @@ def chain_of(error: BaseException) -> Iterator[BaseException]:
 def redacted_copy(error: BaseException) -> BaseException:
     """Return a redacted copy of an exception and its causes, with only the frames of the user's code."""
     try:
-        return _copy(error, set())
+        return _copy_chain(error, set())
     except Exception:  # noqa: BLE001 - its class may override any attribute, and the failure must still be recorded
         stand_in = _stand_in(type(error).__qualname__, type(error).__module__, _redacted(text_of(error)))
         return stand_in.with_traceback(_traceback_of(user_entries_in(error.__traceback__)))
 
 
-def _copy(error: BaseException, seen: set[int]) -> BaseException:
+def _copy_chain(error: BaseException, seen: set[int]) -> BaseException:
     """Return a redacted copy of an exception with its notes and causes.
 
     The `RecordedTraceback` of a failed step is replaced by a copy of the exception that the step raised. `seen`
@@ -102,19 +102,19 @@ def _copy(error: BaseException, seen: set[int]) -> BaseException:
     if isinstance(error, RecordedTraceback) and (failed_step := failed_steps.get(error)) is not None:
         if failed_step.copy is not None:
             return failed_step.copy
-        return _with_recorded(
+        return _with_recorded_traceback(
             _stand_in(failed_step.error_type, "builtins", _redacted(failed_step.message)), error.traceback
         )
-    copy = _of_same_type(error, seen)
+    copy = _copy_one(error, seen)
     notes = vars(error).get("__notes__")
     for note in notes if isinstance(notes, list) else ():
         vars(copy).setdefault("__notes__", []).append(_redacted(str(note)))
     if REMOTE_TRACEBACK in vars(error):
-        return _with_recorded(copy, vars(error)[REMOTE_TRACEBACK] or "")
+        return _with_recorded_traceback(copy, vars(error)[REMOTE_TRACEBACK] or "")
     link = "__cause__" if error.__suppress_context__ else "__context__"
     cause = getattr(error, link)
     if cause is not None and id(cause) not in seen and len(seen) < _MOST_ERRORS:
-        BaseException.__setattr__(copy, link, _copy(cause, seen))  # `setattr` would fail on a frozen dataclass.
+        BaseException.__setattr__(copy, link, _copy_chain(cause, seen))  # `setattr` would fail on a frozen dataclass.
     return copy.with_traceback(_traceback_of(user_entries_in(error.__traceback__)))
 
 
@@ -122,7 +122,7 @@ def _redacted(text: str) -> str:
     return redact_text(text, fully=True)
 
 
-def _of_same_type(error: BaseException, seen: set[int]) -> BaseException:
+def _copy_one(error: BaseException, seen: set[int]) -> BaseException:
     """Return a new exception of the same class with the redacted text, and without attributes.
 
     If the class cannot produce that text without its attributes, return a stand-in whose class only has the same name.
@@ -130,7 +130,7 @@ def _of_same_type(error: BaseException, seen: set[int]) -> BaseException:
     """
     cls = type(error)
     if isinstance(error, BaseExceptionGroup):
-        members = [_copy(member, seen) for member in error.exceptions[: max(1, _MOST_ERRORS - len(seen))]]
+        members = [_copy_chain(member, seen) for member in error.exceptions[: max(1, _MOST_ERRORS - len(seen))]]
         return BaseExceptionGroup(_redacted(error.message), members)
     if isinstance(error, RecordedTraceback):
         return RecordedTraceback(_redacted(error.traceback))
@@ -155,18 +155,20 @@ def _of_same_type(error: BaseException, seen: set[int]) -> BaseException:
 
 def _stand_in(name: str, module: str, text: str) -> BaseException:
     """Return an exception with this text, of a new class that has the given qualified name and module."""
-    cls = type(name.rpartition(".")[2], (Exception,), {"__module__": module, "__qualname__": name, STAND_IN: True})
+    cls = type(
+        name.rpartition(".")[2], (Exception,), {"__module__": module, "__qualname__": name, STAND_IN_MARKER: True}
+    )
     stand_in: BaseException = cls(text)
     return stand_in
 
 
-def _with_recorded(copy: BaseException, text: str) -> BaseException:
+def _with_recorded_traceback(copy: BaseException, text: str) -> BaseException:
     """Give a copy the frames and the cause from a formatted traceback, and return the copy.
 
     The last stack in `text` becomes the copy's traceback, and the text before it becomes its cause. If no frames can be
     parsed, as for an exception group, the whole text becomes the cause.
     """
-    cause_text, _, last_stack = text.rpartition(f"\n{_HEADING}")
+    cause_text, _, last_stack = text.rpartition(f"\n{_TRACEBACK_HEADING}")
     matches = [] if _GROUP_HEADING in last_stack else _FRAME.findall(last_stack)
     frames = [TracebackEntry(file, int(line), function) for file, line, function in matches]
     # Drop the last paragraph, which is Python's sentence that joins the two tracebacks.

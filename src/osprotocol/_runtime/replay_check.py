@@ -24,14 +24,14 @@ from osprotocol._runtime.core.branches import causes_of
 from osprotocol._runtime.core.claim import Claim, StepRef
 from osprotocol._runtime.core.write_buffer import Write, WriteBuffer
 from osprotocol._runtime.failures import summary_of
-from osprotocol._runtime.operations.context import execute
+from osprotocol._runtime.operations.context import execute_workflow
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import JournalReader
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol.errors import ApprovalRejectedError
 from osprotocol.workflow import Workflow
 
-_PASSES = 64
+_MAX_TRIALS = 64
 """The maximum number of nonempty sets of patches that `check_replay` tries."""
 
 
@@ -76,7 +76,7 @@ class ReplayCheck(Attempt):
         problem: why the run would not continue with this code; None if it would.
     """
 
-    _buffer, _claim = _DiscardingBuffer, _QuietClaim
+    _write_buffer_class, _claim_class = _DiscardingBuffer, _QuietClaim
 
     def __init__(self, worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
         history = History()
@@ -95,7 +95,7 @@ class ReplayCheck(Attempt):
 
     async def finish(self) -> None:
         """Replay the code to the end of the journal, and set `problem` if the run would not continue."""
-        self.worker.variables.copy().run(self.start, execute(self))
+        self.worker.variables.copy().run(self.start, execute_workflow(self))
         try:
             async with asyncio.timeout(limits.REHEARSAL_MS / 1_000):
                 await self._ended.wait()
@@ -135,15 +135,15 @@ class ReplayCheck(Attempt):
         """Handle the end of the workflow's function, and wake `finish`."""
         if not self.claim.is_over:
             self.claim.move("end")
-            self._judge(error)
+            self._check_ending(error)
         self._ended.set()
 
-    def _judge(self, error: BaseException | None) -> None:
+    def _check_ending(self, error: BaseException | None) -> None:
         """Check how the workflow's function has ended.
 
         Note a mismatch if it ended before it had replayed all records, or set `problem` if it failed in a new way.
         """
-        error = self.diagnostics.verdict(error)
+        error = self.diagnostics.final_error(error)
         if isinstance(error, ChapterEnded):
             error = None  # it continues in the next chapter
         ending = "it returned" if error is None else f"it raised {summary_of(error)}"
@@ -184,7 +184,7 @@ class ReplayTrial(ReplayCheck):
         disproved_edits = {
             difference.edit[:2]
             for difference in self.differences
-            if difference.edit and difference.key in self.matcher.recalled
+            if difference.edit and difference.key in self.matcher.wrongly_matched_positions
         }
         for index, difference in enumerate(self.differences):
             if difference.edit is not None and difference.edit[:2] in disproved_edits:
@@ -201,21 +201,21 @@ class ReplayTrial(ReplayCheck):
         unmatched_count = self.cursor.remaining + len(self.matcher.replaced)
         # A step that a crash may have interrupted is no evidence for or against a patch.
         difference_count = sum("interrupted" not in difference.values for difference in self.differences)
-        return Distance(difference_count > 0, unmatched_count + difference_count + self.matcher.loose)
+        return Distance(difference_count > 0, unmatched_count + difference_count + self.matcher.loose_match_count)
 
 
 async def check_replay(worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> ReplayTrial:
     """Return the trial that fits a journal best, preferring fewer assumed patches.
 
     This is a best-first search. It starts without patches, and extends each promising set by one of the patches that
-    its trial found to be false. It ends at a perfect fit, when no set is left, or after `_PASSES` sets.
+    its trial found to be false. It ends at a perfect fit, when no set is left, or after `_MAX_TRIALS` sets.
     """
     best = last = await ReplayTrial(worker, workflow, state, events).finish_with(frozenset())
     seen_outcomes: set[Hashable] = set()
     tried: set[frozenset[str]] = set()
     # The priority of a set of patches is the distance of the trial that it extends, and then its size.
     priority_by_untried: dict[frozenset[str], _Priority] = {}
-    while any(best.distance) and len(tried) < _PASSES:
+    while any(best.distance) and len(tried) < _MAX_TRIALS:
         # A set is extended only if it has led to a new outcome, and fits no worse than the best so far.
         outcome = (
             last.distance,
@@ -224,7 +224,7 @@ async def check_replay(worker: Host, workflow: Workflow[..., Any], state: RunSta
         )
         is_promising = last.distance <= best.distance and outcome not in seen_outcomes
         seen_outcomes.add(outcome)
-        for assumed in (last.assumed | {name} for name in reversed(last.cursor.declined) if is_promising):
+        for assumed in (last.assumed | {name} for name in reversed(last.cursor.declined_patches) if is_promising):
             if assumed not in tried:
                 priority_by_untried.setdefault(assumed, _Priority(last.distance, len(assumed)))
         if not priority_by_untried:

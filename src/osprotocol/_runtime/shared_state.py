@@ -26,21 +26,21 @@ from functools import partial
 from types import SimpleNamespace, coroutine
 from typing import Any, NamedTuple
 
-from osprotocol._runtime.calls.describe import Scope
+from osprotocol._runtime.calls.describe import ModuleScope
 from osprotocol._runtime.credentials import without_renewals
-from osprotocol._values.identity.content import Content, TooLargeError, as_json
-from osprotocol._values.inspection.kinds import LIVE, attributes_of, is_native, kind_of
+from osprotocol._values.identity.content import ContentReader, TooLargeError, canonical_json
+from osprotocol._values.inspection.kinds import LIVE_KINDS, attributes_of, is_native, kind_of
 from osprotocol._values.state.patches import PatchReader, PatchWriter, path_of
 from osprotocol._values.state.snapshots import ABSENT, Difference, Extent, Node, Snapshot
-from osprotocol._values.state.undo import action_of, undo_of
+from osprotocol._values.state.undo import prepare_undo, undo_of
 from osprotocol._values.tagged.data import UnstorableError
 from osprotocol.errors import UsageError, WorkflowDefinitionError
 
-_PARTS_PER_TRY = 10_000
+_MAX_PARTS_PER_TRY = 10_000
 """How many parts of the data one try may read to attribute changes to its own task. Later changes have no owner."""
-_READ_TRIES = 3
+_MAX_READ_TRIES = 3
 """How often to try serializing the changes while another thread modifies the data."""
-_PRIVATE_PARTS = 2_000
+_MAX_PRIVATE_PARTS = 2_000
 """How many parts of a private attribute are read to notice a change. A larger attribute is not checked."""
 
 
@@ -81,27 +81,30 @@ class SharedState:
             the same parts.
 
     Attributes:
-        waiting: functions that apply replayed records, in journal order. `SharingCodec` queues them for `catch_up`.
+        pending_replays: functions that apply replayed records, in journal order. `SharingCodec` queues them for
+            `catch_up`.
         undelivered: an ordered set with an event for each finished step whose outcome the workflow has not received.
             `SharingCodec` maintains it.
-        users: the number of step calls between `enter` and `leave`.
-        has_new_changes: whether a record has a change that release 0.2.0 ignored, and so needs a newer journal format.
+        user_count: the number of step calls between `enter` and `leave`.
+        needs_newer_format: whether a record has a change that release 0.2.0 ignored, and so needs a newer journal
+            format.
         _running: the steps that have begun and have no record yet.
-        _stored: the snapshot against which the next record is computed.
-        _last: the snapshot against which the next observation is computed.
-        _observations: the changes from `_stored` to `_last`, with who made them.
-        _private: the last result of `_private_data`.
+        _baseline: the snapshot against which the next record is computed.
+        _last_snapshot: the snapshot against which the next observation is computed.
+        _observations: the changes from `_baseline` to `_last_snapshot`, with who made them.
+        _private_content_by_path: the last result of `_private_data`.
         _has_overlap: whether steps have run concurrently since the last time that none was running.
-        _undo: by interrupted step, the functions that revert its replayed changes before it runs again.
-        _doubts: by interrupted step, the objects and keys that it may have changed and that cannot be reverted.
-        _repeated: for each step in `_doubts`, the snapshot from when it began again.
+        _undos_by_step: by interrupted step, the functions that revert its replayed changes before it runs again.
+        _uncertain_changes_by_step: by interrupted step, the objects and keys that it may have changed and that cannot
+            be reverted.
+        _restart_snapshot_by_step: for each step in `_uncertain_changes_by_step`, the snapshot from when it began again.
     """
 
     def __init__(
         self,
         name: str,
         root: Any,
-        scope: Scope,
+        scope: ModuleScope,
         *,
         is_strict: bool,
         warn: Callable[[str], None],
@@ -112,22 +115,22 @@ class SharedState:
         self._name, self._root, self._scope = name, root, scope
         self._is_strict, self._warn, self._fail = is_strict, warn, fail
         self._running: set[str] = set()
-        self._stored = self._last = Snapshot(name, None, partial(self._extent_of, {}))
+        self._baseline = self._last_snapshot = Snapshot(name, None, partial(self._extent_of, {}))
         self._observations: list[_Observation] = []
-        self._private: dict[str, bytes] = {}
+        self._private_content_by_path: dict[str, bytes] = {}
         self._has_overlap = False
-        self._undo: dict[str, list[Callable[[], None]]] = {}
-        self._doubts: dict[str, list[_DoubtfulChange]] = {}
-        self._repeated: dict[str, Snapshot] = {}
-        self.waiting: deque[Callable[[], None]] = deque()
+        self._undos_by_step: dict[str, list[Callable[[], None]]] = {}
+        self._uncertain_changes_by_step: dict[str, list[_DoubtfulChange]] = {}
+        self._restart_snapshot_by_step: dict[str, Snapshot] = {}
+        self.pending_replays: deque[Callable[[], None]] = deque()
         self.undelivered: dict[asyncio.Event, None] = {}
-        self.users = 0
-        self.has_new_changes = False
+        self.user_count = 0
+        self.needs_newer_format = False
 
     @property
     def is_needed(self) -> bool:
         """Whether this tracker must be kept, because a step is using it or an interrupted step has yet to run again."""
-        return bool(self.users or self._undo or self._doubts)
+        return bool(self.user_count or self._undos_by_step or self._uncertain_changes_by_step)
 
     @property
     def is_contended(self) -> bool:
@@ -177,11 +180,11 @@ class SharedState:
         """
         self.begin(step)
         awaitable: Any = body()  # This is a generator if the tracker of another shared object watches the step too.
-        inner, parts_left = awaitable if isinstance(awaitable, Generator) else awaitable.__await__(), _PARTS_PER_TRY
+        inner, parts_left = awaitable if isinstance(awaitable, Generator) else awaitable.__await__(), _MAX_PARTS_PER_TRY
         resume: Callable[[], Any] = partial(inner.send, None)
         while True:
             # Each stretch costs two snapshots, one before and one after.
-            is_watched = (parts_left := parts_left - 2 * self._last.size) > 0
+            is_watched = (parts_left := parts_left - 2 * self._last_snapshot.size) > 0
             try:
                 yielded = resume()
             except StopIteration as stop:
@@ -197,7 +200,7 @@ class SharedState:
             # Any other exception, such as a cancellation, is thrown into the step's coroutine.
             except BaseException as error:  # noqa: BLE001
                 resume = partial(inner.throw, error)
-            if parts_left > 2 * self._last.size:
+            if parts_left > 2 * self._last_snapshot.size:
                 self._observe(None)
 
     def begin(self, step: str) -> None:
@@ -211,31 +214,33 @@ class SharedState:
         # Start from a new baseline. What the workflow has changed since the last step needs no record, because a replay
         # runs that code again.
         else:
-            self._stored = self._last = self._snapshot()
+            self._baseline = self._last_snapshot = self._snapshot()
             self._observations, self._has_overlap = [], False
-            self._private = _private_data(self._last)
+            self._private_content_by_path = _private_data(self._last_snapshot)
         self._running.add(step)
         self._has_overlap |= len(self._running) > 1
-        if step in self._undo:
-            for action in reversed(self._undo.pop(step)):
+        if step in self._undos_by_step:
+            for action in reversed(self._undos_by_step.pop(step)):
                 action()
             self._observe(step)
-        if step in self._doubts:
-            self._repeated.setdefault(step, self._last)
+        if step in self._uncertain_changes_by_step:
+            self._restart_snapshot_by_step.setdefault(step, self._last_snapshot)
 
     def _snapshot(self) -> Snapshot:
         """Take a snapshot of the root, reusing the unchanged parts of the last one."""
-        earlier = self._last if self._last.readings else self._recent.get(self._name, self._last)
-        self._recent[self._name] = snapshot = earlier.retaken(self._root, partial(self._extent_of, {}))
+        earlier = (
+            self._last_snapshot if self._last_snapshot.copies else self._recent.get(self._name, self._last_snapshot)
+        )
+        self._recent[self._name] = snapshot = earlier.retake(self._root, partial(self._extent_of, {}))
         return snapshot
 
     def _observe(self, owner: str | None) -> None:
         """Note any changes since the last observation, as made by the step `owner` (None if unknown)."""
         snapshot = self._snapshot()
-        if differences := self._last.differences(snapshot):
+        if differences := self._last_snapshot.differences(snapshot):
             data_changes = without_renewals(differences, self._may_be_client)
             self._observations.append(_Observation(data_changes, owner, frozenset(self._running)))
-            self._last = snapshot
+            self._last_snapshot = snapshot
 
     def record(self, step: str, name: str) -> dict[str, Any] | None:
         """Return the changes to store with a step that has ended, or None if there are none or the step never began.
@@ -253,8 +258,8 @@ class SharedState:
         self._running.remove(step)
         self._check_repetition(step, name)
         self._check_private_data(name)
-        observations, stored = self._observations, self._stored
-        self._observations, self._stored = [], self._last
+        observations, stored = self._observations, self._baseline
+        self._observations, self._baseline = [], self._last_snapshot
         if not observations:
             return None
         record: dict[str, Any] = {"changes": self._changes(stored, name)}
@@ -266,13 +271,13 @@ class SharedState:
 
     def _changes(self, stored: Snapshot, name: str) -> list[dict[str, Any]]:
         """Return the patches from the snapshot `stored` to the newest one, and warn of each omitted credential."""
-        all_differences, report_loss = stored.differences(self._last), partial(self._report_loss, name)
+        all_differences, report_loss = stored.differences(self._last_snapshot), partial(self._report_loss, name)
         differences = without_renewals(all_differences, self._may_be_client)
         unfiltered_ids = set(map(id, differences))
         for path in (difference.node.name for difference in all_differences if id(difference) not in unfiltered_ids):
             self._warn(f"step {name!r} has changed a credential of {path}, which a replay will not do")
-        self.has_new_changes |= any(self._is_newly_tracked(difference.node) for difference in differences)
-        for _ in range(_READ_TRIES - 1):
+        self.needs_newer_format |= any(self._is_newly_tracked(difference.node) for difference in differences)
+        for _ in range(_MAX_READ_TRIES - 1):
             with suppress(RuntimeError):  # the thread of another step has changed a dict that was being read
                 return PatchWriter(stored).changes(differences, report_loss)
         return PatchWriter(stored).changes(differences, report_loss)
@@ -287,22 +292,25 @@ class SharedState:
             for difference in observation.differences:
                 holder = difference.node.holder
                 try:
-                    undo = None if observation.owner is None else undo_of(difference, self._last)
+                    undo = None if observation.owner is None else undo_of(difference, self._last_snapshot)
                 except UnstorableError:
                     undo = None
                 if undo is not None:
                     record.setdefault("undo", {}).setdefault(step, []).append(undo)
                 # A set needs no entry, because adding a member twice does no harm.
-                elif holder in self._last and not isinstance(difference.after, set):
+                elif holder in self._last_snapshot and not isinstance(difference.after, set):
                     with suppress(UnstorableError):  # the change itself is reported as lost
-                        location = [path_of(self._last.node_of(holder)), _keys(difference)]
+                        location = [path_of(self._last_snapshot.node_of(holder)), _changed_keys(difference)]
                         record.setdefault("doubts", {}).setdefault(step, []).append(location)
 
     def _check_repetition(self, step: str, name: str) -> None:
         """Warn if a repeated step has changed something that its interrupted try may have changed already."""
-        uncertain_changes, before = self._doubts.pop(step, []), self._repeated.pop(step, None)
-        for difference in [] if before is None else before.differences(self._last):
-            keys = _keys(difference)
+        uncertain_changes, before = (
+            self._uncertain_changes_by_step.pop(step, []),
+            self._restart_snapshot_by_step.pop(step, None),
+        )
+        for difference in [] if before is None else before.differences(self._last_snapshot):
+            keys = _changed_keys(difference)
             if any(
                 holder is difference.node.holder and set(keys) & set(old_keys) for holder, old_keys in uncertain_changes
             ):
@@ -314,8 +322,8 @@ class SharedState:
 
     def _check_private_data(self, name: str) -> None:
         """Warn if the step called `name` has changed a private attribute that is not tracked."""
-        before, self._private = self._private, _private_data(self._last)
-        for path, content in self._private.items():
+        before, self._private_content_by_path = self._private_content_by_path, _private_data(self._last_snapshot)
+        for path, content in self._private_content_by_path.items():
             if before.get(path, content) != content:
                 advice = "if later code needs it, keep it in a public attribute"
                 self._warn(f"step {name!r} has changed {path}, which a replay will not do; {advice}")
@@ -359,11 +367,11 @@ class SharedState:
 
     def enter(self) -> None:
         """Register a step call that shares the object."""
-        self.users += 1
+        self.user_count += 1
 
     def leave(self, step: str | None) -> None:
         """Unregister a step call, which may have ended without a record. `step` is None if the call never executed."""
-        self.users -= 1
+        self.user_count -= 1
         self._running -= {step}
 
     # -------------------------------------------------------------------- replay
@@ -385,17 +393,17 @@ class SharedState:
             problem = "has overwritten it with the value from before the retry, although it has changed since"
             self._warn(f"a step that changed {path} was not run again, and {problem}")
         for step, undos in record.get("undo", {}).items():
-            self._undo.setdefault(step, []).extend(action_of(undo, self._root) for undo in undos)
+            self._undos_by_step.setdefault(step, []).extend(prepare_undo(undo, self._root) for undo in undos)
         for step, locations in record.get("doubts", {}).items():
             changes = (
                 _DoubtfulChange(PatchReader(self._root).find(holder_path), keys) for holder_path, keys in locations
             )
-            self._doubts.setdefault(step, []).extend(changes)
+            self._uncertain_changes_by_step.setdefault(step, []).extend(changes)
 
     def catch_up(self, until: Callable[[], None] | None = None) -> None:
-        """Apply the replayed records that are queued in `waiting`: all of them, or up to and including `until`."""
-        while self.waiting and (until is None or until in self.waiting):
-            self.waiting.popleft()()
+        """Apply the records in `pending_replays`: all of them, or up to and including `until`."""
+        while self.pending_replays and (until is None or until in self.pending_replays):
+            self.pending_replays.popleft()()
 
 
 def _is_container(instance: Any) -> bool:
@@ -404,22 +412,24 @@ def _is_container(instance: Any) -> bool:
     An agent may be a dataclass, but it holds functions, so it is not a container.
     """
     if kind_of(instance) == "record":
-        return LIVE.isdisjoint(map(kind_of, attributes_of(instance).values()))
+        return LIVE_KINDS.isdisjoint(map(kind_of, attributes_of(instance).values()))
     return kind_of(instance) != "object" or issubclass(type(instance), Collection)
 
 
 def _private_data(snapshot: Snapshot) -> dict[str, bytes]:
     """Return the serialized content of the private attributes that a snapshot has left out, by path."""
     content_by_path = {}
-    for copy in snapshot.partly_read:
+    for copy in snapshot.public_only_copies:
         node = snapshot.node_of(copy.holder)
         for name, value in attributes_of(copy.holder).items():
-            if name not in copy.attributes and kind_of(value) not in LIVE:
+            if name not in copy.attributes and kind_of(value) not in LIVE_KINDS:
                 with suppress(TooLargeError, RuntimeError):  # RuntimeError means that a thread is changing the value.
-                    content_by_path[f"{node.name}.{name}"] = as_json(Content(_PRIVATE_PARTS).read(value))
+                    content_by_path[f"{node.name}.{name}"] = canonical_json(
+                        ContentReader(_MAX_PRIVATE_PARTS).read(value)
+                    )
     return content_by_path
 
 
-def _keys(difference: Difference) -> list[str]:
+def _changed_keys(difference: Difference) -> list[str]:
     """Return the `repr` of each changed key or attribute, or ``[""]`` for a value without keys, such as a list."""
     return [repr(key) for key in difference.keys] if isinstance(difference.after, dict) else [""]

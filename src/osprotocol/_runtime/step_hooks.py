@@ -22,7 +22,7 @@ from osprotocol.workflow import StepDefinition, running
 Hook = Callable[[Any], Any]
 
 
-class Hooks(ExitStack):
+class HookStack(ExitStack):
     """A context manager that runs hooks around the current step. The first hook is the outermost.
 
     The constructor already runs each hook up to its ``yield``, and leaving the block runs the rest.
@@ -37,11 +37,11 @@ class Hooks(ExitStack):
         # If a hook raises, this temporary stack passes the error to the hooks that were already entered.
         with ExitStack() as entered:
             for hook in hooks:
-                entered.enter_context(self._entered(hook))
+                entered.enter_context(self._run_hook(hook))
             self.enter_context(entered.pop_all())
 
     @contextmanager
-    def _entered(self, hook: Hook) -> Iterator[None]:
+    def _run_hook(self, hook: Hook) -> Iterator[None]:
         """Run one hook around the block. The hook cannot suppress an exception of the block.
 
         Raises:
@@ -74,14 +74,14 @@ def with_hooks(definition: StepDefinition, hooks: tuple[Hook, ...]) -> StepDefin
     both still run the step's code.
     """
 
-    async def finish(entered: Hooks, stack: ExitStack, coroutine: Coroutine[Any, Any, Any]) -> Any:
+    async def finish(entered: HookStack, stack: ExitStack, coroutine: Coroutine[Any, Any, Any]) -> Any:
         with stack:
             entered.result = await coroutine
             return definition.result.drain(entered.result)
 
     def call(*args: Any, **kwargs: Any) -> Any:
         with ExitStack() as stack:
-            entered = stack.enter_context(Hooks(hooks))
+            entered = stack.enter_context(HookStack(hooks))
             value = definition.function(*args, **kwargs)
             if isinstance(value, Coroutine):
                 # A sync function has returned a coroutine, so `finish` takes over the open hooks.
@@ -90,7 +90,7 @@ def with_hooks(definition: StepDefinition, hooks: tuple[Hook, ...]) -> StepDefin
             return definition.result.drain(entered.result)
 
     async def call_async(*args: Any, **kwargs: Any) -> Any:
-        with Hooks(hooks) as entered:
+        with HookStack(hooks) as entered:
             entered.result = await definition.function(*args, **kwargs)
             return definition.result.drain(entered.result)
 

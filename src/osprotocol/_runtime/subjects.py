@@ -16,12 +16,12 @@ from hashlib import sha256
 from typing import Any, NamedTuple, TypeAlias
 
 from osprotocol._runtime.stored.fingerprints import IdenticalCall
-from osprotocol._values.identity.content import Content, as_json
+from osprotocol._values.identity.content import ContentReader, canonical_json
 
-_CHARACTERS = 10
+_DIGEST_CHARACTERS = 10
 _DAYS = "Monday Tuesday Wednesday Thursday Friday Saturday Sunday"
 _MONTHS = "January February March April May June July August September October November December"
-_NAMES = [name[:length].encode() for length in (None, 3) for name in f"{_DAYS} {_MONTHS}".split()]
+_DAY_AND_MONTH_NAMES = [name[:length].encode() for length in (None, 3) for name in f"{_DAYS} {_MONTHS}".split()]
 """The names of weekdays and months. Full names come before the abbreviations, which are their prefixes."""
 _CLOCK = re.compile(
     rb"\d(?:\d?:\d\d(?::\d\d(?:[.,]\d+)?)?(?: ?[AaPp][Mm])?(?:Z|[+-]\d\d:?\d\d| 20\d\d)?|\d{9,18}(?:\.\d+)?)"
@@ -35,7 +35,7 @@ _DAY_OF_MONTH = re.compile(rb"\0\.? +\d\d?(?:st|nd|rd|th)?(?:,? \d{4})?\b")
 
 def short_digest(data: bytes) -> str:
     """Return a truncated SHA-256 digest in hexadecimal, as an `IdenticalCall` stores it."""
-    return sha256(data).hexdigest()[:_CHARACTERS]
+    return sha256(data).hexdigest()[:_DIGEST_CHARACTERS]
 
 
 class Subject(NamedTuple):
@@ -52,7 +52,7 @@ class Subject(NamedTuple):
     has_clock: bool = False
 
 
-def subject_of(content: Any, reader: Content | None = None) -> Subject:
+def subject_of(content: Any, reader: ContentReader | None = None) -> Subject:
     """Return the subject for some data, or an empty subject for None.
 
     For example, "Today is Monday, 9:30" and "Today is Friday, 17:05" have the same `timeless` digest. The patterns are
@@ -61,14 +61,14 @@ def subject_of(content: Any, reader: Content | None = None) -> Subject:
 
     Args:
         content: the data.
-        reader: converts the data to a canonical form; by default, a new `Content`.
+        reader: converts the data to a canonical form; by default, a new `ContentReader`.
     """
     if content is None:
         return Subject()
-    text = as_json((reader or Content()).read(content))
+    text = canonical_json((reader or ContentReader()).read(content))
     timeless, clock_count = _CLOCK.subn(b"\1", text)
     # The names must be replaced before the dates, whose patterns look for the zero byte.
-    for name in _NAMES:
+    for name in _DAY_AND_MONTH_NAMES:
         timeless = timeless.replace(name, b"\0")
     timeless = _DAY_OF_MONTH.sub(b"\0", _DATE.sub(b"\0", timeless))
     return Subject(short_digest(text), short_digest(timeless), clock_count > 0)

@@ -25,9 +25,9 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.state import RunState
 from osprotocol._values.json import decode_or
 
-Load: TypeAlias = Callable[[int], RunState | None]
+RunLoader: TypeAlias = Callable[[int], RunState | None]
 """Returns the state of the run with a given key, or None if there is no such run."""
-_REQUIRED_PARTS = 3
+_REQUIRED_FIELDS = 3
 """The number of fields of `Definition` that a valid entry in the column ``accepts`` has at least."""
 STARVED = ""
 """The key under which the column ``accepts`` lists a worker's stuck runs.
@@ -78,7 +78,7 @@ class Peer(NamedTuple):
         id: the worker's id.
         seen_at: the time of its last heartbeat, in microseconds.
         workflows: the JSON column with its selected workflows; see `codes_in`.
-        accepts: the JSON column with all workflows that it has imported; see `known_in`.
+        accepts: the JSON column with all workflows that it has imported; see `imported_definitions_in`.
         abandoned_threads: how many of its threads still execute steps that were given up.
         stopped_at: when it began to stop; None if it has not.
         format: the newest journal format that it can execute.
@@ -99,14 +99,14 @@ class Peer(NamedTuple):
         """Return whether the worker has imported a workflow, and serves the queue that a start has chosen for it."""
         # A recent worker without a list of queues is the worker of a test, which serves all queues.
         if self.queues is None and self.format > FIRST_FORMAT:
-            return workflow in known_in(self.accepts)
-        return workflow in known_in(self.accepts) and queue in queues_in(self.queues, self.accepts)
+            return workflow in imported_definitions_in(self.accepts)
+        return workflow in imported_definitions_in(self.accepts) and queue in queues_in(self.queues, self.accepts)
 
-    def calls_back(self, run: RunState) -> bool:
+    def handles_callbacks_of(self, run: RunState) -> bool:
         """Return whether the worker calls the callbacks of a run: it has them, and it serves the run's queue."""
         _, definitions = definitions_in(self.workflows, self.accepts)
         if run.queue is not None:
-            definitions = known_in(self.accepts) if self.serves(run.workflow, run.queue) else {}
+            definitions = imported_definitions_in(self.accepts) if self.serves(run.workflow, run.queue) else {}
         return run.workflow in definitions and definitions[run.workflow].has_callbacks
 
     def takes_runs(self, now: int) -> bool:
@@ -117,12 +117,12 @@ class Peer(NamedTuple):
         is_responsive = silent_since(self.seen_at, None, now) is None
         return is_responsive and self.stopped_at is None and self.abandoned_threads <= limits.ABANDONED_THREADS
 
-    def definition_for(self, run: RunState, load: Load) -> Definition | None:
+    def definition_for(self, run: RunState, load: RunLoader) -> Definition | None:
         """Return the definition with which the worker would execute a run, or None if it would not execute the run."""
         selected, definitions = definitions_in(self.workflows, self.accepts)
         # A queue that was chosen at the start replaces the queue that the workflow declares.
         if run.queue is not None:
-            definitions = known_in(self.accepts) if self.serves(run.workflow, run.queue) else {}
+            definitions = imported_definitions_in(self.accepts) if self.serves(run.workflow, run.queue) else {}
         # The run's workflow, or that of an ancestor, may be a target whose declared queue the worker does not serve.
         if run.workflow not in selected:
             selected = _with_targets(selected, self.accepts)
@@ -148,32 +148,34 @@ def definitions_in(workflows: str, accepts: str | None) -> tuple[frozenset[str],
     # An earlier release does not say whether a code is a version or a digest. Using it as the version is harmless,
     # because a digest never equals the version of a run.
     definitions = {name: Definition(str(code), str(code), str(code)) for name, code in codes.items()}
-    definitions |= {name: definition for name, definition in known_in(accepts).items() if definition.is_served}
+    definitions |= {
+        name: definition for name, definition in imported_definitions_in(accepts).items() if definition.is_served
+    }
     return frozenset(codes), definitions
 
 
 @lru_cache(maxsize=256)
-def known_in(accepts: str | None) -> dict[str, Definition]:
+def imported_definitions_in(accepts: str | None) -> dict[str, Definition]:
     """Return all workflows that a worker has imported, in any queue, by name, from its column ``accepts``."""
     fields_by_name = decode_or(accepts, dict, {}) if accepts is not None else {}
     return {
         # A newer release may have appended fields that this one does not know.
         name: Definition(*fields[: len(Definition._fields)])
         for name, fields in fields_by_name.items()
-        if isinstance(fields, list) and len(fields) >= _REQUIRED_PARTS
+        if isinstance(fields, list) and len(fields) >= _REQUIRED_FIELDS
     }
 
 
 @lru_cache(maxsize=256)
 def _with_targets(selected: frozenset[str], accepts: str | None) -> frozenset[str]:
     """Return the names in `selected` together with those of the workflows that have `is_target`."""
-    return selected | {name for name, definition in known_in(accepts).items() if definition.is_target}
+    return selected | {name for name, definition in imported_definitions_in(accepts).items() if definition.is_target}
 
 
 @lru_cache(maxsize=256)
 def queues_in(queues: str | None, accepts: str | None) -> frozenset[str]:
     """Return a worker's queues: those in its column ``queues``, and those of the workflows that it serves."""
-    declared = (definition.queue for definition in known_in(accepts).values() if definition.is_served)
+    declared = (definition.queue for definition in imported_definitions_in(accepts).values() if definition.is_served)
     return frozenset((*decode_or(queues or "[]", list, []), *declared))
 
 
@@ -184,7 +186,7 @@ def starved_runs_in(accepts: str | None) -> dict[str, str]:
     return reason_by_run if isinstance(reason_by_run, dict) else {}
 
 
-def is_selected(run: RunState, names: Collection[str], load: Load) -> bool:
+def is_selected(run: RunState, names: Collection[str], load: RunLoader) -> bool:
     """Return whether a run or one of its ancestors belongs to one of the named workflows."""
     current: RunState | None = run
     while current is not None and current.workflow not in names:
@@ -193,7 +195,7 @@ def is_selected(run: RunState, names: Collection[str], load: Load) -> bool:
 
 
 def definitions_elsewhere(
-    worker_rows: Iterable[tuple[Any, ...]], own_key: int | None, run: RunState, load: Load, now: int
+    worker_rows: Iterable[tuple[Any, ...]], own_key: int | None, run: RunState, load: RunLoader, now: int
 ) -> list[Definition]:
     """Return the definitions with which other workers would execute a run at this time, one for each such worker.
 
@@ -219,7 +221,7 @@ def declared_queues(worker_rows: Iterable[tuple[Any, ...]]) -> Mapping[str, str]
 
 @lru_cache(maxsize=256)
 def _queue_by_workflow(accepts: str | None) -> dict[str, str]:
-    return {name: definition.queue for name, definition in known_in(accepts).items()}
+    return {name: definition.queue for name, definition in imported_definitions_in(accepts).items()}
 
 
 def silent_since(seen_at: int, holds_since: int | None, now: int) -> int | None:

@@ -12,21 +12,21 @@ from collections.abc import Callable
 from contextvars import Context
 from importlib import import_module
 
-_WATCHERS: dict[str, str] = {
+_pending_watchers: dict[str, str] = {
     "agents.function_schema": "osprotocol.agents._openai.warnings",
     "langchain_core.callbacks": "osprotocol.agents._langchain.warnings",
     "pydantic_ai.agent": "osprotocol.agents._pydantic_ai.warnings",
 }
 """The watchers that have not been imported yet, each by a module whose presence shows that its framework is loaded."""
 
-on_library_task: list[Callable[[str], None]] = []
+library_task_callbacks: list[Callable[[str], None]] = []
 """Callbacks that get the name of a library's module when it creates a task in hosted code, outside of steps."""
 
 
 def load_watchers(warn: Callable[[str], None]) -> None:
     """Import the watcher of each loaded framework, once per process. If an import fails, pass a message to `warn`."""
-    for framework in [name for name in _WATCHERS if name in sys.modules]:
-        watcher = _WATCHERS.pop(framework)
+    for framework in [name for name in _pending_watchers if name in sys.modules]:
+        watcher = _pending_watchers.pop(framework)
         try:
             # Import in an empty context. Inside the run's context, a missing internal of the framework would fail the
             # run.

@@ -76,7 +76,7 @@ def read_decisions(
 
 
 def _read_all(found: Sequence[_RequestRef], reader: Reader) -> list[Decision]:
-    return reader.map(partial(_read, reader), found)
+    return reader.read_all(partial(_read, reader), found)
 
 
 def _read(reader: Reader, found: _RequestRef) -> Decision:

@@ -13,7 +13,7 @@ from osprotocol._engine.views.lookup import find_run
 from osprotocol._foundation import limits
 from osprotocol._services.accounts.users import Users
 from osprotocol._services.audit_export import read_decisions
-from osprotocol._store.audit import entry_of_row, first_altered
+from osprotocol._store.audit import entry_of_row, first_tampered_record
 from osprotocol._store.database import Database
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import AUDIT_COLUMNS
@@ -100,7 +100,7 @@ class AuditLog:
 
 def first_altered_record(reader: Reader, head: tuple[int, str] | None) -> int | None:
     """Return the number of the first record that breaks the hash chain or differs from `head`."""
-    broken = first_altered(reader.each)
+    broken = first_tampered_record(reader.iter_rows)
     if broken is None and head is not None and head != (0, ""):
         number, expected_hash = head
         broken = None if reader.rows("audit_hash", (number,)) == [(expected_hash,)] else number

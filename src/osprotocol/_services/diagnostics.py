@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from datetime import datetime
 
-from osprotocol._engine.runs.deadlocks import Holder, all_cycles
-from osprotocol._engine.views.durations import BucketTotal, History, read_buckets, read_history
+from osprotocol._engine.runs.deadlocks import SlotHolder, all_cycles
+from osprotocol._engine.views.durations import BucketTotal, DurationHistory, read_buckets, read_history
 from osprotocol._engine.views.period_medians import (
-    Answers,
-    Figures,
+    AnswerTimes,
+    DashboardFigures,
     Median,
     answers_since,
     figures_beside,
     median_duration,
 )
-from osprotocol._engine.views.schedules import skipping_since
-from osprotocol._engine.views.statistics import Decisions, count_decisions, count_workflow
+from osprotocol._engine.views.schedules import read_skipping_since
+from osprotocol._engine.views.statistics import DecisionTimes, read_decision_times, read_workflow_statistics
 from osprotocol._foundation.clock import from_datetime
 from osprotocol._store.database import Database
 from osprotocol._store.reader import Reader
@@ -30,13 +30,13 @@ class Diagnostics:
     def __init__(self, database: Database) -> None:
         self._database = database
 
-    async def decision_statistics(self) -> Decisions:
+    async def decision_statistics(self) -> DecisionTimes:
         """Return statistics on how promptly requests are answered."""
-        return await self._database.read(lambda reader: count_decisions(reader, self._database.clock.now()))
+        return await self._database.read(lambda reader: read_decision_times(reader, self._database.clock.now()))
 
     async def skipping_since(self) -> dict[str, int]:
         """Return since when schedules have been skipping their runs."""
-        return await self._database.read(skipping_since)
+        return await self._database.read(read_skipping_since)
 
     async def duration_buckets(self) -> dict[tuple[str, str, int], BucketTotal]:
         """Return the counters of the duration histogram."""
@@ -44,9 +44,9 @@ class Diagnostics:
 
     async def statistics_of(self, workflow: str) -> WorkflowStatistics | None:
         """Return the statistics of a workflow; None if it has no runs."""
-        return await self._database.read(lambda reader: count_workflow(reader, workflow))
+        return await self._database.read(lambda reader: read_workflow_statistics(reader, workflow))
 
-    async def figures_beside(self, histogram: Histogram, workflows: Collection[str] | None) -> Figures:
+    async def figures_beside(self, histogram: Histogram, workflows: Collection[str] | None) -> DashboardFigures:
         """Return the figures that go with the histogram of some workflows, or of all."""
         return await self._database.read(lambda reader: figures_beside(reader, histogram, workflows))
 
@@ -55,18 +55,18 @@ class Diagnostics:
         names = list(histogram_by_workflow)
 
         def read(reader: Reader) -> list[Median | None]:
-            return reader.map(lambda name: median_duration(reader, histogram_by_workflow[name], [name]), names)
+            return reader.read_all(lambda name: median_duration(reader, histogram_by_workflow[name], [name]), names)
 
         return dict(zip(names, await self._database.read(read), strict=True))
 
-    async def answers_since(self, since: datetime) -> Answers:
+    async def answers_since(self, since: datetime) -> AnswerTimes:
         """Return the requests that people have answered since an instant."""
         return await self._database.read(lambda reader: answers_since(reader, from_datetime(since)))
 
-    async def history(self, workflow: str) -> History:
+    async def history(self, workflow: str) -> DurationHistory:
         """Return the last two days of a workflow."""
         return await self._database.read(lambda reader: read_history(reader, workflow, self._database.clock.now()))
 
-    async def deadlocks(self) -> list[tuple[Holder, ...]]:
+    async def deadlocks(self) -> list[tuple[SlotHolder, ...]]:
         """Return the cycles of runs that wait for each other's slots."""
         return await self._database.read(all_cycles)

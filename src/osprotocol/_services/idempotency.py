@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from osprotocol._store.database import Database
-from osprotocol._store.transaction import REPLY_KEPT_US, Transaction
+from osprotocol._store.transaction import REPLY_RETENTION_US, Transaction
 from osprotocol._values.json import decode_or
 
 
@@ -33,7 +33,7 @@ class IdempotencyKeys:
 
     async def find_response(self, key: str) -> StoredResponse | None:
         """Return what is stored for a key; None if it is unknown or expired."""
-        since = self._database.clock.now() - REPLY_KEPT_US
+        since = self._database.clock.now() - REPLY_RETENTION_US
         rows = await self._database.read_small(lambda reader: reader.durable(reader.query("find_reply", key, since)))
         return StoredResponse._make(rows[0]) if rows else None
 
@@ -45,7 +45,7 @@ class IdempotencyKeys:
         run = _run_in(body)
 
         def store(transaction: Transaction) -> None:
-            transaction.execute("forget_replies", transaction.now - REPLY_KEPT_US)
+            transaction.execute("forget_replies", transaction.now - REPLY_RETENTION_US)
             transaction.execute("answer_reply", key, digest, transaction.now, status, body, run)
 
         await self._database.write(store)

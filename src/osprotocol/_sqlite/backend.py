@@ -12,16 +12,16 @@ from osprotocol._engine.backend import Backend
 from osprotocol._foundation.clock import Clock
 from osprotocol._sqlite.filewatch import watch_file
 from osprotocol._sqlite.sqlite3_guard import install_sqlite3_guard
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.interface import WriteWatcher
 
 
 class SqliteBackend(Backend):
     """Opens the store on the local disk, and watches its file for writes."""
 
-    def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> Store:
+    def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> SqliteStore:
         install_sqlite3_guard()
-        return Store(path, clock, durability, vfs)
+        return SqliteStore(path, clock, durability, vfs)
 
     def watch_file(self, path: Path) -> WriteWatcher | None:
         return watch_file(path)

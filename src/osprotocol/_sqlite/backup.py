@@ -15,16 +15,16 @@ from pathlib import Path
 import apsw
 
 from osprotocol._foundation.platform import system
-from osprotocol._sqlite.database import BUSY_MS, retry_while_busy, set_busy_timeout, translated
+from osprotocol._sqlite.database import BUSY_TIMEOUT_MS, retry_while_busy, set_busy_timeout, translate_errors
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._store.restore import mark_as_backup
 from osprotocol.errors import ReadOnlyError
 
-Using = Callable[[], AbstractContextManager[None]]
+ReadLock = Callable[[], AbstractContextManager[None]]
 """Returns a context manager that protects a read from being overwritten, normally `FileLocks.reading`."""
 
 
-def partial_file_for(target: Path) -> Path:
+def create_partial_file(target: Path) -> Path:
     """Create the empty ``.part`` file that is renamed to `target` once it is complete, and return its path.
 
     Only its owner can open the file. A leftover from an interrupted backup is replaced.
@@ -43,7 +43,7 @@ def partial_file_for(target: Path) -> Path:
     return partial
 
 
-def backup(source: Path, target: Path, now: int, read_lock: Using = contextlib.nullcontext) -> None:
+def backup(source: Path, target: Path, now: int, read_lock: ReadLock = contextlib.nullcontext) -> None:
     """Write a consistent backup of a database to a new file.
 
     The copy is marked as a backup, so that a process that opens it later treats it as a restore.
@@ -57,8 +57,8 @@ def backup(source: Path, target: Path, now: int, read_lock: Using = contextlib.n
     Raises:
         ReadOnlyError: the target exists already or cannot be written.
     """
-    partial = partial_file_for(target)
-    with translated(source), contextlib.closing(apsw.Connection(str(partial))) as destination:
+    partial = create_partial_file(target)
+    with translate_errors(source), contextlib.closing(apsw.Connection(str(partial))) as destination:
         copy_into(destination, source, read_lock)
         mark_as_backup(lambda name, *values: destination.execute(QUERIES[name], values).fetchall(), source, now)
         # Leave WAL mode, so that the backup is one self-contained file.
@@ -67,13 +67,13 @@ def backup(source: Path, target: Path, now: int, read_lock: Using = contextlib.n
     system.sync_folder(target.parent)
 
 
-def copy_into(destination: apsw.Connection, path: Path, read_lock: Using = contextlib.nullcontext) -> None:
+def copy_into(destination: apsw.Connection, path: Path, read_lock: ReadLock = contextlib.nullcontext) -> None:
     """Copy the database at `path`, as of one commit, into the empty database `destination`.
 
     Other processes may write meanwhile. `read_lock` is entered around each batch of pages.
     """
     with contextlib.closing(apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE)) as source:
-        set_busy_timeout(source, BUSY_MS)
+        set_busy_timeout(source, BUSY_TIMEOUT_MS)
         copying = destination.backup("main", source, "main")
         try:
             while not copying.done:

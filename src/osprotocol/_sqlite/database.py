@@ -41,31 +41,31 @@ SCHEMA = read_sql("_sqlite", "runs.sql") + read_sql("_sqlite", "books.sql")
 MIGRATIONS = {number: read_sql("_sqlite", f"version_{number}.sql") for number in range(2, SCHEMA_VERSION + 1)}
 """SQL that takes a database from the version before to the version that is the key."""
 
-MOVED = 2**31 - 1
+MOVED_VERSION = 2**31 - 1
 """The schema version of a file whose runs `osp move` has moved elsewhere. The setting ``moved-to`` says where."""
-_LOCKS_IN_THE_FILE = 3
+_FIRST_VERSION_WITH_BYTE_LOCKS = 3
 """The first schema version whose workers lock a byte of the database file instead of a separate lock file."""
-IN_USE = "a process with an older osprotocol is using it; stop that process first"
+IN_USE_MESSAGE = "a process with an older osprotocol is using it; stop that process first"
 """The error text for an upgrade that a running worker of an older release prevents."""
 _APPLICATION_ID = 0x4F535052
 """"OSPR" in ASCII. It is stored in the file's header, and identifies the database as ours."""
-_LEAST_SQLITE = (3, 51, 3)
-BUSY_MS = 10_000
+_MIN_SQLITE_VERSION = (3, 51, 3)
+BUSY_TIMEOUT_MS = 10_000
 """How long to wait for a lock that another process holds."""
-IMPATIENT_MS = 10
+LOOP_BUSY_TIMEOUT_MS = 10
 """How long to wait for such a lock on the event loop, where the wait blocks all other tasks."""
-_PAUSE_S = 0.001
+_RETRY_DELAY_S = 0.001
 _BUSY_FILE_RETRIES, _BUSY_FILE_PAUSE_S = 40, 0.05
-_LEAST_FREE_BYTES = 65_536
+_MIN_FREE_BYTES = 65_536
 """With less free space than this, an I/O error is reported as a full disk."""
-_REMOTE = (
+_NETWORK_FILESYSTEMS = (
     *("nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "afs", "afpfs", "webdav", "ceph", "glusterfs", "lustre"),
     "a network drive",  # Windows does not name the protocol
 )
-_IN_USER_SPACE = ("fuse", "macfuse", "osxfuse")
-_SHARED_WITH_HOST = ("virtiofs", "fakeowner", "vboxsf", "prl_fs", "vmhgfs", "drvfs")
+_FUSE_FILESYSTEMS = ("fuse", "macfuse", "osxfuse")
+_VM_SHARED_FILESYSTEMS = ("virtiofs", "fakeowner", "vboxsf", "prl_fs", "vmhgfs", "drvfs")
 """The file systems of folders that a host shares with a virtual machine, as Docker Desktop does."""
-_DURABILITIES = {"full": "FULL", "normal": "NORMAL", "off": "OFF"}
+_SYNCHRONOUS_BY_DURABILITY = {"full": "FULL", "normal": "NORMAL", "off": "OFF"}
 """The value of ``PRAGMA synchronous`` for each durability setting."""
 
 
@@ -106,7 +106,7 @@ def _check_trust(path: Path) -> None:
 
 
 @contextlib.contextmanager
-def translated(path: Path | str) -> Iterator[None]:
+def translate_errors(path: Path | str) -> Iterator[None]:
     """Raise SQLite's errors in the block as `StoreError` or a subclass. `path` names the database in the message."""
     try:
         yield
@@ -119,7 +119,7 @@ def translated(path: Path | str) -> Iterator[None]:
 def translate(error: apsw.Error, path: Path | str) -> StoreError:
     """Return the `StoreError` that corresponds to an apsw error in the database at `path`."""
     detail = str(error)
-    if isinstance(error, apsw.FullError) or (isinstance(error, apsw.IOError) and _is_full(Path(path))):
+    if isinstance(error, apsw.FullError) or (isinstance(error, apsw.IOError) and _is_disk_full(Path(path))):
         return StorageFullError(str(path), detail)
     if isinstance(error, apsw.ReadOnlyError | apsw.PermissionsError | apsw.AuthError):
         return ReadOnlyError(str(path), detail)
@@ -133,15 +133,15 @@ def translate(error: apsw.Error, path: Path | str) -> StoreError:
 
 
 def locked_error(path: str) -> StoreError:
-    """Return the error for a lock that was not free within `BUSY_MS`.
+    """Return the error for a lock that was not free within `BUSY_TIMEOUT_MS`.
 
     Its message begins with SQLite's own wording, which people search for.
     """
     advice = f"find that process with {system.OPEN_FILES_TOOL}, and let it commit, or close it"
-    return StoreError(path, f"database is locked: another process has locked it for {BUSY_MS} ms; {advice}")
+    return StoreError(path, f"database is locked: another process has locked it for {BUSY_TIMEOUT_MS} ms; {advice}")
 
 
-def failure_of(error: Exception, path: Path) -> OSProtocolError:
+def commit_error(error: Exception, path: Path) -> OSProtocolError:
     """Return the osprotocol error to report for any exception that has failed a commit."""
     if isinstance(error, apsw.Error):
         return translate(error, path)
@@ -150,10 +150,10 @@ def failure_of(error: Exception, path: Path) -> OSProtocolError:
     return StoreError(str(path), f"{type(error).__name__}: {error}")
 
 
-def _is_full(path: Path) -> bool:
+def _is_disk_full(path: Path) -> bool:
     """Return whether the disk is full. SQLite reports only an I/O error if its shared-memory file does not fit."""
     try:
-        return shutil.disk_usage(path.parent).free < _LEAST_FREE_BYTES
+        return shutil.disk_usage(path.parent).free < _MIN_FREE_BYTES
     except OSError:
         return False
 
@@ -166,15 +166,15 @@ def check_platform() -> None:
     """
     check_sqlite()
     version = tuple(int(part) for part in apsw.sqlite_lib_version().split("."))
-    if version < _LEAST_SQLITE:
-        needed = ".".join(map(str, _LEAST_SQLITE))
+    if version < _MIN_SQLITE_VERSION:
+        needed = ".".join(map(str, _MIN_SQLITE_VERSION))
         raise EngineError(
             f"SQLite {apsw.sqlite_lib_version()}",
             f"this version can lose commits when several processes write; install apsw with SQLite {needed} or newer",
         )
 
 
-def identity_of(path: Path | str) -> tuple[int, int] | None:
+def file_identity(path: Path | str) -> tuple[int, int] | None:
     """Return the device and inode that identify the file at a path, or None if they cannot be read."""
     try:
         stat = os.stat(path)
@@ -197,9 +197,9 @@ def check_filesystem(path: Path) -> str | None:
     if os.environ.get("OSP_UNSAFE_FILESYSTEM") == "1":
         return None
     kind = system.filesystem_of(path) or ""
-    if kind in _REMOTE or kind.partition(".")[0] in _IN_USER_SPACE:
+    if kind in _NETWORK_FILESYSTEMS or kind.partition(".")[0] in _FUSE_FILESYSTEMS:
         raise UnsupportedFilesystemError(str(path), kind)
-    if kind not in _SHARED_WITH_HOST:
+    if kind not in _VM_SHARED_FILESYSTEMS:
         return None
     return (
         f"{path} is in a folder that a virtual machine shares with its host ({kind}), where unreliable file locks can "
@@ -245,7 +245,7 @@ def retry_while_busy(operation: Callable[[], object]) -> None:
     operation()
 
 
-def check_one_file(path: Path) -> None:
+def check_single_file(path: Path) -> None:
     """Raise `StoreError` if the path is a folder, or a file with several hard links.
 
     SQLite would keep a separate write-ahead log for each link, which damages the database.
@@ -270,11 +270,11 @@ def closed_on_error(connection: apsw.Connection) -> Iterator[None]:
     try:
         yield
     except BaseException:
-        give_up(connection)
+        close_quietly(connection)
         raise
 
 
-def give_up(connection: apsw.Connection) -> None:
+def close_quietly(connection: apsw.Connection) -> None:
     """Close a connection that is no longer needed, and ignore any error from SQLite."""
     with contextlib.suppress(apsw.Error):
         connection.close()
@@ -289,14 +289,14 @@ def open_connection(path: Path, durability: str, *, vfs: str | None = None) -> a
         ReadOnlyError: the file cannot be written.
         EngineError: the disk does not support a write-ahead log, or `durability` is invalid.
     """
-    with translated(path):
+    with translate_errors(path):
         connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE, vfs=vfs)
         with closed_on_error(connection):
-            set_busy_timeout(connection, BUSY_MS)
+            set_busy_timeout(connection, BUSY_TIMEOUT_MS)
             if connection.readonly("main"):
                 # SQLite silently falls back to read-only mode, which would only show when the first run starts.
                 raise ReadOnlyError(str(path), "the file is read-only")
-            mode = _begin_log(connection)
+            mode = _enable_wal(connection)
             if mode != "wal":
                 raise EngineError(str(path), f"cannot use a write-ahead log on this disk (journal mode {mode})")
             set_durability(connection, durability)
@@ -310,7 +310,7 @@ def open_connection(path: Path, durability: str, *, vfs: str | None = None) -> a
             return connection
 
 
-def open_alone(path: Path) -> apsw.Connection:
+def open_exclusive(path: Path) -> apsw.Connection:
     """Open the database exclusively, so that no other connection can use it until this one is closed.
 
     This also takes the file out of WAL mode.
@@ -345,24 +345,24 @@ def tables_of(connection: apsw.Connection) -> list[tuple[str, list[str]]]:
     ]
 
 
-def _begin_log(connection: apsw.Connection) -> str:
+def _enable_wal(connection: apsw.Connection) -> str:
     """Switch to a write-ahead log, and return the resulting journal mode, which is ``wal`` on success.
 
     This retries by itself, because SQLite's busy timeout does not apply here. Processes that open a new file at the
     same moment block each other, and SQLite fails at once rather than risk a deadlock. On Windows, the first read also
     fails at once while another process builds the log's index.
     """
-    deadline = monotonic_s() + BUSY_MS / 1_000
+    deadline = monotonic_s() + BUSY_TIMEOUT_MS / 1_000
     while True:
         try:
             _make_shrinkable(connection)
             mode = str(connection.execute("PRAGMA journal_mode = WAL").get)
-            version_of(connection)  # the first read creates the shared memory file, which `hold_file` locks
+            schema_version_of(connection)  # the first read creates the shared memory file, which `hold_file` locks
             return mode
         except apsw.BusyError:
             if monotonic_s() >= deadline:
                 raise
-            stand_still(_PAUSE_S)
+            stand_still(_RETRY_DELAY_S)
 
 
 def _make_shrinkable(connection: apsw.Connection) -> None:
@@ -376,15 +376,15 @@ def _make_shrinkable(connection: apsw.Connection) -> None:
         try:
             connection.execute("PRAGMA auto_vacuum = INCREMENTAL")
         finally:
-            set_busy_timeout(connection, BUSY_MS)
+            set_busy_timeout(connection, BUSY_TIMEOUT_MS)
 
 
 def open_reader(path: Path, *, vfs: str | None = None) -> apsw.Connection:
     """Open a connection that can only run queries."""
-    with translated(path):
+    with translate_errors(path):
         connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE, vfs=vfs)
         with closed_on_error(connection):
-            set_busy_timeout(connection, BUSY_MS)
+            set_busy_timeout(connection, BUSY_TIMEOUT_MS)
             connection.execute("PRAGMA query_only = 1; PRAGMA trusted_schema = 0")
         return connection
 
@@ -399,9 +399,9 @@ def set_busy_timeout(connection: apsw.Connection, timeout_ms: int) -> None:
 
 def set_durability(connection: apsw.Connection, durability: str) -> None:
     """Set what a commit waits for: ``full`` for the disk, ``normal`` for the operating system, ``off`` for nothing."""
-    if durability not in _DURABILITIES:
-        raise EngineError("durability", f"must be one of {', '.join(_DURABILITIES)}, not {durability!r}")
-    connection.execute(f"PRAGMA synchronous = {_DURABILITIES[durability]}")
+    if durability not in _SYNCHRONOUS_BY_DURABILITY:
+        raise EngineError("durability", f"must be one of {', '.join(_SYNCHRONOUS_BY_DURABILITY)}, not {durability!r}")
+    connection.execute(f"PRAGMA synchronous = {_SYNCHRONOUS_BY_DURABILITY[durability]}")
 
 
 def migrate(connection: apsw.Connection, path: Path, prepare: Callable[[int], None] | None = None) -> None:
@@ -415,22 +415,22 @@ def migrate(connection: apsw.Connection, path: Path, prepare: Callable[[int], No
         CorruptDatabaseError: the file is some other program's database.
         EngineError: an older osprotocol is using the file, or its runs were moved to another database.
     """
-    with translated(path):
-        if version_of(connection) == SCHEMA_VERSION and _application(connection) == _APPLICATION_ID:
+    with translate_errors(path):
+        if schema_version_of(connection) == SCHEMA_VERSION and _application_id(connection) == _APPLICATION_ID:
             return
         connection.execute("BEGIN IMMEDIATE")
         try:
             # Read the version again under the lock, because another process may have migrated the file meanwhile.
-            version = version_of(connection)
-            if version == MOVED:
+            version = schema_version_of(connection)
+            if version == MOVED_VERSION:
                 destination = connection.execute("SELECT value FROM settings WHERE name = 'moved-to'").get
                 raise EngineError(str(path), f"its runs were moved to {destination}; connect to that database")
             if version > SCHEMA_VERSION:
                 raise SchemaTooNewError(str(path), version, SCHEMA_VERSION)
             schema_objects = connection.execute("SELECT count(*) FROM sqlite_schema").get
-            if _application(connection) != _APPLICATION_ID and schema_objects:
+            if _application_id(connection) != _APPLICATION_ID and schema_objects:
                 raise CorruptDatabaseError(str(path), "it belongs to another program")
-            if 0 < version < _LOCKS_IN_THE_FILE:
+            if 0 < version < _FIRST_VERSION_WITH_BYTE_LOCKS:
                 _check_older_workers(path)
             if prepare is not None and 0 < version < SCHEMA_VERSION:
                 prepare(version)
@@ -448,19 +448,19 @@ def migrate(connection: apsw.Connection, path: Path, prepare: Callable[[int], No
 def _check_older_workers(path: Path) -> None:
     """Raise if a worker that uses the old lock files is alive, and otherwise delete those files.
 
-    Before `_LOCKS_IN_THE_FILE`, each worker locked a file of its own. Such workers and current ones would take each
-    other for dead.
+    Before `_FIRST_VERSION_WITH_BYTE_LOCKS`, each worker locked a file of its own. Such workers and current ones would
+    take each other for dead.
     """
     folder = Path(f"{os.path.realpath(path)}-workers")
     if any(map(system.has_record_lock, folder.glob("*.lock"))):
-        raise EngineError(str(path), IN_USE)
+        raise EngineError(str(path), IN_USE_MESSAGE)
     shutil.rmtree(folder, ignore_errors=True)
 
 
-def version_of(connection: apsw.Connection) -> int:
+def schema_version_of(connection: apsw.Connection) -> int:
     """Return the schema version of a file, which is 0 for a new one."""
     return int(connection.execute("PRAGMA user_version").get)
 
 
-def _application(connection: apsw.Connection) -> int:
+def _application_id(connection: apsw.Connection) -> int:
     return int(connection.execute("PRAGMA application_id").get)

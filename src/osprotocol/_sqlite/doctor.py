@@ -12,10 +12,16 @@ from pathlib import Path
 import apsw
 
 from osprotocol._foundation.platform import system
-from osprotocol._sqlite.database import SCHEMA_VERSION, check_filesystem, check_platform, give_up, set_busy_timeout
+from osprotocol._sqlite.database import (
+    SCHEMA_VERSION,
+    check_filesystem,
+    check_platform,
+    close_quietly,
+    set_busy_timeout,
+)
 from osprotocol._sqlite.queries import QUERIES
-from osprotocol._store.audit import first_altered
-from osprotocol._store.doctor import Finding, examine_values, not_checked
+from osprotocol._store.audit import first_tampered_record
+from osprotocol._store.doctor import Finding, check_large_values, not_checked
 from osprotocol.errors import EngineError
 
 
@@ -24,7 +30,7 @@ def examine(path: Path) -> Iterator[Finding]:
 
     This changes nothing.
     """
-    yield _attempt("sqlite", f"SQLite {apsw.sqlite_lib_version()}, apsw {apsw.apsw_version()}", check_platform)
+    yield _run_check("sqlite", f"SQLite {apsw.sqlite_lib_version()}, apsw {apsw.apsw_version()}", check_platform)
     if not path.exists():
         yield Finding("location", "note", f"{path}: no database yet; 'osp run' creates one")
         return
@@ -36,11 +42,11 @@ def examine(path: Path) -> Iterator[Finding]:
     else:
         yield Finding("access", "note", f"{access.permissions}: other users of this machine can open the file")
     kind = system.filesystem_of(path) or "of unknown type"
-    yield _attempt("filesystem", f"file system {kind}", lambda: check_filesystem(path))
-    yield from _inside(path)
+    yield _run_check("filesystem", f"file system {kind}", lambda: check_filesystem(path))
+    yield from _examine_contents(path)
 
 
-def _attempt(check: str, good_message: str, function: object) -> Finding:
+def _run_check(check: str, good_message: str, function: object) -> Finding:
     """Call a check function, and return its outcome as a finding under the name `check`.
 
     The finding is bad if the function raises `EngineError`, a note if it returns a warning, and otherwise good.
@@ -53,7 +59,7 @@ def _attempt(check: str, good_message: str, function: object) -> Finding:
     return Finding(check, "note", warning) if warning else Finding(check, "good", good_message)
 
 
-def _inside(path: Path) -> Iterator[Finding]:
+def _examine_contents(path: Path) -> Iterator[Finding]:
     """Open the file, and yield findings on its schema and integrity.
 
     The audit log and the stored values are checked only if the file is intact and has the current schema.
@@ -84,8 +90,10 @@ def _inside(path: Path) -> Iterator[Finding]:
         if problems == ["ok"]:
             yield Finding("integrity", "good", "quick_check found no problems")
             if version == SCHEMA_VERSION:
-                yield _chain(connection)
-                yield examine_values(lambda query, *arguments: connection.execute(QUERIES[query], arguments).fetchall())
+                yield _examine_audit_log(connection)
+                yield check_large_values(
+                    lambda query, *arguments: connection.execute(QUERIES[query], arguments).fetchall()
+                )
         else:
             yield Finding("integrity", "bad", f"{'; '.join(problems)}; restore a backup made with 'osp backup'")
     except apsw.BusyError:
@@ -95,14 +103,14 @@ def _inside(path: Path) -> Iterator[Finding]:
     except apsw.Error as error:
         yield Finding("integrity", "bad", f"cannot read it: {error}; restore a backup made with 'osp backup'")
     finally:
-        give_up(connection)  # nothing was written
+        close_quietly(connection)  # nothing was written
 
 
-def _chain(connection: apsw.Connection) -> Finding:
+def _examine_audit_log(connection: apsw.Connection) -> Finding:
     """Verify the hash chain of the audit log, in one snapshot."""
     connection.execute("BEGIN")
     newest = connection.execute(QUERIES["newest_audit"], (1,)).fetchone()
-    altered_number = first_altered(lambda query: connection.execute(QUERIES[query]))
+    altered_number = first_tampered_record(lambda query: connection.execute(QUERIES[query]))
     connection.execute("COMMIT")
     if altered_number is not None:
         return Finding("audit", "bad", f"record {altered_number} of the audit log was changed or removed")

@@ -24,7 +24,7 @@ from osprotocol._store.interface import WriteWatcher
 _IN_MODIFY, _IN_CLOSE_WRITE = 0x2, 0x8
 
 
-class _Inotify:
+class _InotifyWatcher:
     """The `WriteWatcher` for Linux. A commit is signalled by opening the log for writing and closing it again."""
 
     is_exact = False
@@ -60,7 +60,7 @@ class _Inotify:
                 os.close(descriptor)
 
 
-class _Kqueue:
+class _KqueueWatcher:
     """The `WriteWatcher` for macOS. A commit is signalled by updating the log's timestamps."""
 
     is_exact = False
@@ -96,12 +96,15 @@ class _Kqueue:
         os.close(self._file)
 
 
-_WATCH_BY_PLATFORM: dict[str, type[_Inotify | _Kqueue]] = {"linux": _Inotify, "darwin": _Kqueue}
+_WATCHER_BY_PLATFORM: dict[str, type[_InotifyWatcher | _KqueueWatcher]] = {
+    "linux": _InotifyWatcher,
+    "darwin": _KqueueWatcher,
+}
 
 
 def watch_file(path: Path) -> WriteWatcher | None:
     """Return a watcher for a file, or None if this system has none or cannot set one up."""
-    watcher_class = _WATCH_BY_PLATFORM.get(sys.platform)
+    watcher_class = _WATCHER_BY_PLATFORM.get(sys.platform)
     try:
         return None if watcher_class is None else watcher_class(path)
     except (OSError, AttributeError):

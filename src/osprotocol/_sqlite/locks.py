@@ -28,7 +28,7 @@ import apsw
 
 from osprotocol._foundation.clock import monotonic_s, stand_still
 from osprotocol._foundation.platform import after_any_fork, at_fork, is_windows, notice_fork
-from osprotocol._sqlite.database import BUSY_MS, identity_of, locked_error
+from osprotocol._sqlite.database import BUSY_TIMEOUT_MS, file_identity, locked_error
 from osprotocol.errors import EngineError
 
 try:
@@ -36,35 +36,35 @@ try:
 except ImportError:  # Windows
     fcntl = None  # type: ignore[assignment]
 
-_SHARED: Final = 0x4000_0002, 510
+_SQLITE_SHARED_RANGE: Final = 0x4000_0002, 510
 """The offset and length of SQLite's shared lock in the database file.
 
 A connection that can lock this range exclusively assumes that it is the only one. See
 sqlite.org/fileformat2.html#lockbyte.
 """
-_MARKS: Final = 124, 4
+_SQLITE_READ_LOCKS_RANGE: Final = 124, 4
 """The offset and length of SQLite's read locks in the shared-memory file (``-shm``).
 
 While they are held, no process overwrites pages that a reader may need. See sqlite.org/walformat.html#wal_locks.
 """
-_MEMORY: Final = 128, 1
+_SQLITE_SHM_IN_USE_RANGE: Final = 128, 1
 """The range in the shared-memory file whose lock shows that the file is in use, so that SQLite does not reset it."""
-_WRITING: Final = 1 << 62
+_WRITE_LOCK_BYTE: Final = 1 << 62
 """The byte of the database file that is our write lock. Worker N locks byte ``_WRITING + N`` while it is alive."""
-_PRESENT: Final = _WRITING - 1
+_PRESENCE_BYTE: Final = _WRITE_LOCK_BYTE - 1
 """The byte of the database file on which each process that understands `signal_commit` holds a shared lock."""
-_LOG_WRITER: Final = 120
+_SQLITE_WRITE_LOCK_BYTE: Final = 120
 """The byte of the shared-memory file that is SQLite's own write lock, which other programs take too."""
 
 _IS_MAC = sys.platform == "darwin"
 # The `fcntl` commands F_OFD_SETLK and F_OFD_GETLK, and the layout of ``struct flock``, which differ by system.
-_SET: Final = 90 if _IS_MAC else 37
-_GET: Final = 92 if _IS_MAC else 36
+_F_OFD_SETLK: Final = 90 if _IS_MAC else 37
+_F_OFD_GETLK: Final = 92 if _IS_MAC else 36
 _FLOCK: Final = struct.Struct("qqihh" if _IS_MAC else "hhqqi4x")
 _SHORTEST_PAUSE_S = 0.000_25
 """The first delay before a lock is tried again: about half a commit. Earlier tries only take CPU from the writer."""
 _LONGEST_PAUSE_S = 0.002
-_ALONE_S = 0.025
+_ASSUME_ALONE_S = 0.025
 """How long a process that has found no other process skips signalling. A newcomer finds those commits by polling."""
 
 
@@ -77,9 +77,9 @@ class FileLocks(ABC):
         path: the database's real path, without symbolic links. SQLite must already have it open in WAL mode.
 
     Attributes:
-        _stores: how many open stores share these locks.
-        _turn: excludes the other writers in this process, which the file lock does not.
-        _workers: how many times each worker key of this process is registered.
+        _store_count: how many open stores share these locks.
+        _thread_write_lock: excludes the other writers in this process, which the file lock does not.
+        _registrations_by_worker: how many times each worker key of this process is registered.
     """
 
     is_late = False
@@ -96,31 +96,31 @@ class FileLocks(ABC):
 
     def __init__(self, path: str) -> None:
         self.path = path
-        self._stores = 0
-        self._turn = threading.Lock()
-        self._workers = Counter[int]()
+        self._store_count = 0
+        self._thread_write_lock = threading.Lock()
+        self._registrations_by_worker = Counter[int]()
 
     # ------------------------------------------------------------------ writing and reading
 
     def begin_writing(self, timeout_s: float) -> bool:
         """Take the write lock, which excludes all other stores of all processes. Return False after `timeout_s`."""
         deadline = monotonic_s() + timeout_s
-        if not self._turn.acquire(timeout=timeout_s):
+        if not self._thread_write_lock.acquire(timeout=timeout_s):
             return False
-        self.is_contended = not self._lock_byte(_WRITING)
-        if not self.is_contended or _wait(partial(self._lock_byte, _WRITING), deadline):
+        self.is_contended = not self._lock_byte(_WRITE_LOCK_BYTE)
+        if not self.is_contended or _poll_for_lock(partial(self._lock_byte, _WRITE_LOCK_BYTE), deadline):
             return True
-        self._turn.release()
+        self._thread_write_lock.release()
         return False
 
     def end_writing(self) -> None:
         """Release the write lock."""
-        self._unlock_byte(_WRITING)
-        self._turn.release()
+        self._unlock_byte(_WRITE_LOCK_BYTE)
+        self._thread_write_lock.release()
 
     def is_anyone_writing(self) -> bool:
         """Return whether a write lock is held, so that data in the log may still become a commit."""
-        return self._turn.locked() or self._is_byte_taken(_WRITING)
+        return self._thread_write_lock.locked() or self._is_byte_taken(_WRITE_LOCK_BYTE)
 
     @abstractmethod
     def signal_commit(self) -> None:
@@ -138,18 +138,18 @@ class FileLocks(ABC):
         Registrations are counted, because two workers may briefly have the same key: the commit of the first has
         failed, and it has not yet unregistered.
         """
-        if not self._workers[worker]:
-            self._take(self._lock_byte, _WRITING + worker)
-        self._workers[worker] += 1
+        if not self._registrations_by_worker[worker]:
+            self._acquire_or_raise(self._lock_byte, _WRITE_LOCK_BYTE + worker)
+        self._registrations_by_worker[worker] += 1
 
     def unregister(self, worker: int, *, at_exit: bool = False) -> None:
         """Stop marking a worker as alive. With `at_exit`, keep its lock until the process ends."""
         if at_exit:
             return
-        if self._workers[worker] > 1:
-            self._workers[worker] -= 1
-        elif self._workers.pop(worker, 0):
-            self._unlock_byte(_WRITING + worker)
+        if self._registrations_by_worker[worker] > 1:
+            self._registrations_by_worker[worker] -= 1
+        elif self._registrations_by_worker.pop(worker, 0):
+            self._unlock_byte(_WRITE_LOCK_BYTE + worker)
 
     def is_surely_alive(self, worker: int) -> bool:
         """Return the same as `is_alive`, because a lock leaves no uncertainty."""
@@ -157,20 +157,20 @@ class FileLocks(ABC):
 
     def is_alive(self, worker: int) -> bool:
         """Return whether the process of a worker still exists, even if it is frozen."""
-        if self._workers[worker]:
+        if self._registrations_by_worker[worker]:
             return True  # testing the byte would not show this process's own lock
-        return self._is_byte_taken(_WRITING + worker)
+        return self._is_byte_taken(_WRITE_LOCK_BYTE + worker)
 
     # ------------------------------------------------------------------ opening and closing
 
     @property
     def is_unused(self) -> bool:
         """Whether all stores on the file are closed, and also the program's own apsw connections to it."""
-        return not self._stores and not _connections_to(self.path)
+        return not self._store_count and not _count_connections(self.path)
 
-    def share(self) -> None:
+    def add_store(self) -> None:
         """Count one more store as using these locks. It must end its use with `released`."""
-        self._stores += 1
+        self._store_count += 1
 
     @contextlib.contextmanager
     def released(self) -> Iterator[None]:
@@ -179,15 +179,15 @@ class FileLocks(ABC):
         If this process has no other store or connection on the file, the locks are released before the block and closed
         after it. SQLite can then see whether it is the last connection, and if so checkpoint and delete the log.
         """
-        with _opening:
-            self._stores -= 1
-            is_last = self._stores == 0 and self._allow_cleanup()
+        with _registry_lock:
+            self._store_count -= 1
+            is_last = self._store_count == 0 and self._allow_cleanup()
             try:
                 yield
             finally:
                 if is_last:
-                    for identity in [identity for identity, locks in _held.items() if locks is self]:
-                        del _held[identity]
+                    for identity in [identity for identity, locks in _locks_by_file.items() if locks is self]:
+                        del _locks_by_file[identity]
                     self.close()
 
     @abstractmethod
@@ -198,9 +198,9 @@ class FileLocks(ABC):
     def close(self) -> None:
         """Close the descriptors. A lock ends once every process that has its descriptor has closed it."""
 
-    def _take(self, lock: Callable[..., bool], *arguments: int) -> None:
-        """Call `lock` with the arguments until it succeeds. Raise `StoreError` if that takes longer than `BUSY_MS`."""
-        if not _wait(partial(lock, *arguments), monotonic_s() + BUSY_MS / 1_000):
+    def _acquire_or_raise(self, lock: Callable[..., bool], *arguments: int) -> None:
+        """Call `lock` with the arguments until it succeeds. Raise `StoreError` after `BUSY_TIMEOUT_MS`."""
+        if not _poll_for_lock(partial(lock, *arguments), monotonic_s() + BUSY_TIMEOUT_MS / 1_000):
             raise locked_error(self.path)
 
 
@@ -244,73 +244,73 @@ class PosixLocks(FileLocks):
     To prevent that, this class also holds OFD locks on the bytes that SQLite locks.
 
     Attributes:
-        _file: a descriptor of the database file.
-        _memory: a descriptor of the shared-memory file.
-        _readers: how many `reading` blocks are open in this process. They share one lock.
-        _counting: guards `_readers` and the taking and releasing of that lock.
+        _database_fd: a descriptor of the database file.
+        _shm_fd: a descriptor of the shared-memory file.
+        _reader_count: how many `reading` blocks are open in this process. They share one lock.
+        _reader_count_lock: guards `_reader_count` and the taking and releasing of that lock.
         _alone_until_s: the monotonic time until which `signal_commit` assumes that no other process is present.
     """
 
     def __init__(self, path: str) -> None:
         super().__init__(path)
-        self._counting = threading.Lock()
-        self._readers = 0
+        self._reader_count_lock = threading.Lock()
+        self._reader_count = 0
         self._alone_until_s = 0.0
         with contextlib.ExitStack() as on_error:
-            self._file = os.open(path, os.O_RDWR | os.O_CLOEXEC)
-            on_error.callback(os.close, self._file)
-            self._memory = os.open(f"{path}-shm", os.O_RDWR | os.O_CLOEXEC)
-            on_error.callback(os.close, self._memory)
-            self._take(_lock, self._file, fcntl.F_RDLCK, *_SHARED)
-            self._take(_lock, self._memory, fcntl.F_RDLCK, *_MEMORY)
-            self._take(_lock, self._file, fcntl.F_RDLCK, _PRESENT, 1)
+            self._database_fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
+            on_error.callback(os.close, self._database_fd)
+            self._shm_fd = os.open(f"{path}-shm", os.O_RDWR | os.O_CLOEXEC)
+            on_error.callback(os.close, self._shm_fd)
+            self._acquire_or_raise(_lock, self._database_fd, fcntl.F_RDLCK, *_SQLITE_SHARED_RANGE)
+            self._acquire_or_raise(_lock, self._shm_fd, fcntl.F_RDLCK, *_SQLITE_SHM_IN_USE_RANGE)
+            self._acquire_or_raise(_lock, self._database_fd, fcntl.F_RDLCK, _PRESENCE_BYTE, 1)
             on_error.pop_all()
-        self._lock_byte = partial(_lock, self._file, fcntl.F_WRLCK)
-        self._unlock_byte = partial(_lock, self._file, fcntl.F_UNLCK)
-        self._is_byte_taken = partial(_is_taken, self._file)
+        self._lock_byte = partial(_lock, self._database_fd, fcntl.F_WRLCK)
+        self._unlock_byte = partial(_lock, self._database_fd, fcntl.F_UNLCK)
+        self._is_byte_taken = partial(_is_taken, self._database_fd)
 
     def is_anyone_writing(self) -> bool:
-        return super().is_anyone_writing() or _is_taken(self._memory, _LOG_WRITER)
+        return super().is_anyone_writing() or _is_taken(self._shm_fd, _SQLITE_WRITE_LOCK_BYTE)
 
     def signal_commit(self) -> None:
         """Touch the write-ahead log, which other stores watch. It is the only one of the three files without locks."""
-        if self._stores == 1 and monotonic_s() < self._alone_until_s:
+        if self._store_count == 1 and monotonic_s() < self._alone_until_s:
             return
         try:
-            if self._stores > 1 or _is_taken(self._file, _PRESENT):
+            if self._store_count > 1 or _is_taken(self._database_fd, _PRESENCE_BYTE):
                 _touch(f"{self.path}-wal")
             else:
-                self._alone_until_s = monotonic_s() + _ALONE_S
+                self._alone_until_s = monotonic_s() + _ASSUME_ALONE_S
         except OSError as error:  # the commit has succeeded, and the others find it by polling
             logging.getLogger("osprotocol").debug("cannot signal a commit: %s", error)
 
     @contextlib.contextmanager
     def reading(self) -> Iterator[None]:
-        with self._counting:
-            if not self._readers:
-                self._take(_lock, self._memory, fcntl.F_RDLCK, *_MARKS)
-            self._readers += 1
+        with self._reader_count_lock:
+            if not self._reader_count:
+                self._acquire_or_raise(_lock, self._shm_fd, fcntl.F_RDLCK, *_SQLITE_READ_LOCKS_RANGE)
+            self._reader_count += 1
         try:
             yield
         finally:
-            with self._counting:
-                self._readers -= 1
-                if not self._readers:
-                    _lock(self._memory, fcntl.F_UNLCK, *_MARKS)
+            with self._reader_count_lock:
+                self._reader_count -= 1
+                if not self._reader_count:
+                    _lock(self._shm_fd, fcntl.F_UNLCK, *_SQLITE_READ_LOCKS_RANGE)
 
     def _allow_cleanup(self) -> bool:
         # Closing our descriptors would drop the POSIX locks of any connection that the program itself has opened. The
         # one connection that is allowed here is the store's last.
-        if _connections_to(self.path) > 1:
+        if _count_connections(self.path) > 1:
             return False
-        for descriptor in (self._file, self._memory):
+        for descriptor in (self._database_fd, self._shm_fd):
             # A length of 0 covers the whole file.
             _lock(descriptor, fcntl.F_UNLCK, 0, 0)
         return True
 
     def close(self) -> None:
-        os.close(self._file)
-        os.close(self._memory)
+        os.close(self._database_fd)
+        os.close(self._shm_fd)
 
 
 def _touch(path: str) -> None:
@@ -325,7 +325,7 @@ def _touch(path: str) -> None:
 
 
 @lru_cache
-def _packed(kind: int, start: int, length: int) -> bytes:
+def _pack_flock(kind: int, start: int, length: int) -> bytes:
     """Return the ``struct flock`` for a byte range. `kind` is F_RDLCK, F_WRLCK or F_UNLCK."""
     fields = (start, length, 0, kind, os.SEEK_SET) if _IS_MAC else (kind, os.SEEK_SET, start, length, 0)
     return _FLOCK.pack(*fields)
@@ -333,14 +333,14 @@ def _packed(kind: int, start: int, length: int) -> bytes:
 
 def _is_taken(descriptor: int, byte: int) -> bool:
     """Return whether a byte is locked other than through this descriptor, without locking it."""
-    flock = _FLOCK.unpack(fcntl.fcntl(descriptor, _GET, _packed(fcntl.F_WRLCK, byte, 1)))
+    flock = _FLOCK.unpack(fcntl.fcntl(descriptor, _F_OFD_GETLK, _pack_flock(fcntl.F_WRLCK, byte, 1)))
     return bool(flock[3 if _IS_MAC else 0] != fcntl.F_UNLCK)
 
 
 def _lock(descriptor: int, kind: int, start: int, length: int = 1) -> bool:
     """Lock or unlock a byte range without waiting. Return False if a conflicting lock is held."""
     try:
-        fcntl.fcntl(descriptor, _SET, _packed(kind, start, length))
+        fcntl.fcntl(descriptor, _F_OFD_SETLK, _pack_flock(kind, start, length))
     except OSError as error:
         if error.errno in (errno.EAGAIN, errno.EACCES):
             return False
@@ -352,7 +352,7 @@ def _lock(descriptor: int, kind: int, start: int, length: int = 1) -> bool:
     return True
 
 
-def _wait(try_lock: Callable[[], bool], deadline: float) -> bool:
+def _poll_for_lock(try_lock: Callable[[], bool], deadline: float) -> bool:
     """Call `try_lock` with growing pauses until it succeeds. Return False if the monotonic `deadline` passes first."""
     pause_s = _SHORTEST_PAUSE_S
     while not try_lock():
@@ -363,10 +363,11 @@ def _wait(try_lock: Callable[[], bool], deadline: float) -> bool:
     return True
 
 
-_held: dict[tuple[int, int] | None, FileLocks] = {}
+_locks_by_file: dict[tuple[int, int] | None, FileLocks] = {}
 """The locks of each database that this process has open, by the file's device and inode."""
-_opening = threading.Lock()
-"""Guards `_held` and the count of stores. It is also held across a fork, so that the child sees them consistent."""
+_registry_lock = threading.Lock()
+"""Guards `_locks_by_file` and the count of stores. It is also held across a fork, so that the child sees them
+consistent."""
 
 
 def hold_file(path: Path) -> FileLocks:
@@ -375,24 +376,24 @@ def hold_file(path: Path) -> FileLocks:
     The caller must end its use with `FileLocks.released`.
     """
     notice_fork()
-    with _opening:
+    with _registry_lock:
         # Close the locks that had to outlast their stores because the program still had a connection of its own.
-        for identity in [identity for identity, locks in _held.items() if locks.is_unused]:
-            _held.pop(identity).close()
+        for identity in [identity for identity, locks in _locks_by_file.items() if locks.is_unused]:
+            _locks_by_file.pop(identity).close()
         real_path = os.path.realpath(path)
-        identity = identity_of(real_path)
-        if identity not in _held:
-            _held[identity] = WindowsLocks(real_path) if is_windows() else PosixLocks(real_path)
-        _held[identity].share()
-        return _held[identity]
+        identity = file_identity(real_path)
+        if identity not in _locks_by_file:
+            _locks_by_file[identity] = WindowsLocks(real_path) if is_windows() else PosixLocks(real_path)
+        _locks_by_file[identity].add_store()
+        return _locks_by_file[identity]
 
 
 def is_held(path: str) -> bool:
     """Return whether this process holds locks on the file at a path, even if it was opened under another name."""
-    return identity_of(path) in _held
+    return file_identity(path) in _locks_by_file
 
 
-def _connections_to(path: str) -> int:
+def _count_connections(path: str) -> int:
     """Return how many apsw connections of this process have the file open. Those that are busy are not counted."""
     count = 0
     for connection in apsw.connections():
@@ -403,12 +404,12 @@ def _connections_to(path: str) -> int:
 
 def _forget_after_fork() -> None:
     """Close the inherited descriptors in a forked child, so that the parent's locks end with the parent."""
-    for locks in _held.values():
+    for locks in _locks_by_file.values():
         locks.close()
-    _held.clear()
-    if _opening.locked():
-        _opening.release()
+    _locks_by_file.clear()
+    if _registry_lock.locked():
+        _registry_lock.release()
 
 
-at_fork(before=_opening.acquire, after_in_parent=_opening.release)
+at_fork(before=_registry_lock.acquire, after_in_parent=_registry_lock.release)
 after_any_fork(_forget_after_fork)

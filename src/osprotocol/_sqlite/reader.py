@@ -15,7 +15,7 @@ from typing import Any
 import apsw
 
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._sqlite.database import translated
+from osprotocol._sqlite.database import translate_errors
 from osprotocol._sqlite.locks import FileLocks
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._store.reader import Reader
@@ -43,16 +43,16 @@ class SqliteReader(Reader):
         check: Callable[[], None] = lambda: None,
     ) -> None:
         self.path = path
-        self.reader = reader
-        self._reads = contextlib.nullcontext if locks is None else locks.reading
+        self.connection = reader
+        self._read_lock = contextlib.nullcontext if locks is None else locks.reading
         self._check = check
 
     @contextlib.contextmanager
     def reading(self) -> Iterator[apsw.Connection]:
         """Yield the connection, with the read lock held and SQLite's errors translated."""
         self._check()
-        with translated(self.path), self._reads():
-            yield self.reader
+        with translate_errors(self.path), self._read_lock():
+            yield self.connection
 
     @contextlib.contextmanager
     def snapshot(self) -> Iterator[None]:
@@ -67,13 +67,13 @@ class SqliteReader(Reader):
     def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
         """Return the rows of a named query, or of SQL that a list view built."""
         self._check()
-        with translated(self.path), self._reads():  # `reading`, inlined to save six calls
+        with translate_errors(self.path), self._read_lock():  # `reading`, inlined to save six calls
             try:
-                return self.reader.execute(QUERIES.get(query, query), tuple(arguments)).fetchall()
+                return self.connection.execute(QUERIES.get(query, query), tuple(arguments)).fetchall()
             except UnicodeEncodeError:
                 return []  # no row can contain a lone surrogate
 
-    def each(self, query: str) -> Iterator[tuple[Any, ...]]:
+    def iter_rows(self, query: str) -> Iterator[tuple[Any, ...]]:
         with self.reading() as connection:
             yield from connection.execute(QUERIES[query])
 
@@ -106,4 +106,4 @@ def load_run(connection: apsw.Connection, key: int) -> RunState | None:
     if state is None or not state.open_requests:
         return state
     rows = connection.execute(QUERIES["open_requests"], (state.key, None))
-    return state.but(requests=tuple(map(RequestState._make, rows)))
+    return state.replace(requests=tuple(map(RequestState._make, rows)))

@@ -25,7 +25,7 @@ from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.replay_check import check_replay
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.backup import copy_into
-from osprotocol._sqlite.database import migrate, translated
+from osprotocol._sqlite.database import migrate, translate_errors
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.rows import event_in_journal_row
 from osprotocol.errors import OSProtocolError
@@ -65,7 +65,7 @@ async def check_replays(database: Path, workflow: str | None) -> AsyncIterator[R
     """
     with tempfile.TemporaryDirectory(prefix="osp-check-") as folder:
         copy = Path(folder) / "runs.db"
-        await asyncio.to_thread(_copy, database, copy)
+        await asyncio.to_thread(_copy_database, database, copy)
         engine = EmbeddedEngine(copy, backend=SqliteBackend(), durability="off")
         try:
             last_key = 0
@@ -82,9 +82,9 @@ async def check_replays(database: Path, workflow: str | None) -> AsyncIterator[R
             await engine.close()
 
 
-def _copy(database: Path, copy: Path) -> None:
+def _copy_database(database: Path, copy: Path) -> None:
     """Copy the database to a temporary file, and bring the copy to the current schema."""
-    with translated(database), contextlib.closing(apsw.Connection(str(copy))) as destination:
+    with translate_errors(database), contextlib.closing(apsw.Connection(str(copy))) as destination:
         copy_into(destination, database)
         # Prepare the file here, or the store would back it up before the upgrade, and warn about the upgrade and about
         # the ``replica`` table of the former Restate engine.
@@ -111,7 +111,7 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
             crash_replay = await check_replay(worker, workflow, state, [*events, crash_event])
     # A wait may have ended before the crash without its end being in the journal. The replay cannot get past such a
     # wait, so assume that the run may stop behind it.
-    has_unchecked_crash = any(crash.ended and not crash.is_excused(workflow) for crash in crash_replay.crashes)
+    has_unchecked_crash = any(crash.ended_waits and not crash.is_excused(workflow) for crash in crash_replay.crashes)
     stops_if_killed = replay.problem is None and (has_unchecked_crash or bool(crash_replay.differences))
     replaces_request = any(replay.history.recorded[position].kind == "request" for position in replay.matcher.replaced)
     distinct_differences = tuple(

@@ -14,22 +14,22 @@ from pathlib import Path
 
 import apsw
 
-from osprotocol._sqlite.database import BUSY_MS, set_busy_timeout
+from osprotocol._sqlite.database import BUSY_TIMEOUT_MS, set_busy_timeout
 
-_PAGES_AT_ONCE = 2_000
-_INCREMENTAL = 2
+_PAGES_PER_COMMIT = 2_000
+_AUTO_VACUUM_INCREMENTAL = 2
 """The value of ``PRAGMA auto_vacuum`` in a file that supports incremental vacuum."""
-_REWRITTEN_BESIDE_WORKERS_BYTES = 64 * 2**20
+_MAX_ONLINE_REWRITE_BYTES = 64 * 2**20
 """The most data that is rewritten while workers are alive.
 
-A rewrite blocks all commits. This much takes about a second, well within the `BUSY_MS` that they wait.
+A rewrite blocks all commits. This much takes about a second, well within the `BUSY_TIMEOUT_MS` that they wait.
 """
-_CHECKPOINT_PATIENCE_MS = 100
+_CHECKPOINT_TIMEOUT_MS = 100
 
 _log = logging.getLogger("osprotocol")
 
 
-def free_some(connection: apsw.Connection, path: Path, has_workers: Callable[[], bool]) -> bool:
+def release_free_pages(connection: apsw.Connection, path: Path, has_workers: Callable[[], bool]) -> bool:
     """Release one batch of free pages, in a commit of its own. Return whether more are left.
 
     The caller holds the write lock. `has_workers` returns whether any worker of the database is alive, and `path` is
@@ -37,10 +37,10 @@ def free_some(connection: apsw.Connection, path: Path, has_workers: Callable[[],
     """
     if not connection.pragma("freelist_count"):
         return False
-    if connection.pragma("auto_vacuum") != _INCREMENTAL:
+    if connection.pragma("auto_vacuum") != _AUTO_VACUUM_INCREMENTAL:
         _rewrite(connection, path, has_workers)
     else:
-        connection.execute(f"PRAGMA incremental_vacuum({_PAGES_AT_ONCE})").fetchall()
+        connection.execute(f"PRAGMA incremental_vacuum({_PAGES_PER_COMMIT})").fetchall()
         if connection.pragma("freelist_count"):
             return True
     _truncate(connection)
@@ -55,7 +55,7 @@ def _rewrite(connection: apsw.Connection, path: Path, has_workers: Callable[[], 
     pages, free_pages = connection.pragma("page_count"), connection.pragma("freelist_count")
     if 4 * free_pages < pages:
         return
-    if (pages - free_pages) * connection.pragma("page_size") > _REWRITTEN_BESIDE_WORKERS_BYTES and has_workers():
+    if (pages - free_pages) * connection.pragma("page_size") > _MAX_ONLINE_REWRITE_BYTES and has_workers():
         _log.warning("%s: keeps its size, and new runs reuse the space; to shrink it, prune once without workers", path)
         return
     # VACUUM builds a temporary copy of the whole database, which must not be kept in memory.
@@ -68,9 +68,9 @@ def _rewrite(connection: apsw.Connection, path: Path, has_workers: Callable[[], 
 
 def _truncate(connection: apsw.Connection) -> None:
     """Try a checkpoint, which is when the file shrinks. If a long read prevents it, a later checkpoint does it."""
-    set_busy_timeout(connection, _CHECKPOINT_PATIENCE_MS)
+    set_busy_timeout(connection, _CHECKPOINT_TIMEOUT_MS)
     try:
         with contextlib.suppress(apsw.BusyError):
             connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
     finally:
-        set_busy_timeout(connection, BUSY_MS)
+        set_busy_timeout(connection, BUSY_TIMEOUT_MS)

@@ -24,10 +24,10 @@ def install_sqlite3_guard() -> None:
 
     Repeated calls do nothing.
     """
-    sys.addaudithook(_on_event)  # permanent: an audit hook cannot be removed
+    sys.addaudithook(_on_audit_event)  # permanent: an audit hook cannot be removed
 
 
-def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
+def _on_audit_event(event: str, arguments: tuple[Any, ...]) -> None:
     """Reject a `sqlite3.connect` to an open database. Python calls this for every audit event, so it must be fast."""
     if event == "sqlite3.connect":
         name = os.fsdecode(arguments[0])

@@ -1,4 +1,4 @@
-"""The `Store` on a SQLite file: commits batches of operations, and follows the commits of other processes.
+"""The `SqliteStore` on a SQLite file: commits batches of operations, and follows the commits of other processes.
 
 There is one write connection, which one thread uses at a time under `lock`, one read connection for the event loop, and
 one for each concurrent read on a thread. Processes take turns writing: the *turn* is the write lock of `FileLocks`,
@@ -28,15 +28,15 @@ from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import RunState
 from osprotocol._sqlite.backup import backup
 from osprotocol._sqlite.database import (
-    BUSY_MS,
-    IMPATIENT_MS,
+    BUSY_TIMEOUT_MS,
+    LOOP_BUSY_TIMEOUT_MS,
     check_filesystem,
-    check_one_file,
     check_platform,
+    check_single_file,
+    close_quietly,
     closed_on_error,
-    failure_of,
-    give_up,
-    identity_of,
+    commit_error,
+    file_identity,
     migrate,
     open_connection,
     open_reader,
@@ -44,19 +44,19 @@ from osprotocol._sqlite.database import (
     retry_while_busy,
     set_busy_timeout,
     set_durability,
-    translated,
+    translate_errors,
 )
 from osprotocol._sqlite.locks import FileLocks, hold_file
 from osprotocol._sqlite.queries import DIALECT, QUERIES
 from osprotocol._sqlite.reader import SqliteReader, load_run
-from osprotocol._sqlite.space import free_some
-from osprotocol._sqlite.transaction import Ids, SqliteTransaction
+from osprotocol._sqlite.space import release_free_pages
+from osprotocol._sqlite.transaction import LastIds, SqliteTransaction
 from osprotocol._sqlite.upgrade import upgrade, warn_of_restate_copy
 from osprotocol._store.counters import StoreCounters
 from osprotocol._store.fork_guard import ForkGuard
 from osprotocol._store.interface import ChangeFilter, CommitBatch, merge_changes
 from osprotocol._store.owned_runs import OwnedRuns
-from osprotocol._store.pending_work import PendingWork
+from osprotocol._store.pending_work import WorkHints
 from osprotocol._store.rows import event_of_row
 from osprotocol._store.transaction import Change, Operation, Transaction
 from osprotocol._store.worker_status import WorkerStatusCheck
@@ -70,18 +70,18 @@ from osprotocol.errors import (
     StoreError,
 )
 
-_LOOK_UP_AFTER = 100_000
+_PROGRESS_INTERVAL = 100_000
 """How many SQLite instructions, a few milliseconds' worth, a query runs between checks that it is still awaited."""
 _CATCH_UP_AFTER_US = 50_000
 """If others' commits were last read longer ago than this, they are read before the write lock is taken.
 
 What others can commit in a shorter time is little enough to read under the lock.
 """
-_CATCH_UP_ROUNDS = 3
+_MAX_CATCH_UP_ROUNDS = 3
 """The most reads before the write lock is taken. Others keep committing meanwhile, and may be faster."""
 _BEHIND_US, _FEW_EVENTS = 1_000_000, 100
 """A client is behind if it has left more than `_FEW_EVENTS` events unread for longer than `_BEHIND_US`."""
-_TOMBSTONE = 0
+_TOMBSTONE_KEY = 0
 """The run key of the journal event that records a deletion of runs. No real run has this key."""
 _log = logging.getLogger("osprotocol")
 
@@ -89,8 +89,8 @@ _log = logging.getLogger("osprotocol")
 class PendingStarts(Protocol):
     """Holds the starts that a test makes in a caller's transaction, until that transaction commits.
 
-    SQLite cannot store a run in an application's transaction, so a test client emulates it. The `Store` protocol in
-    `_store/interface.py` describes the methods.
+    SQLite cannot store a run in an application's transaction, so a test client emulates it. The `SqliteStore` protocol
+    in `_store/interface.py` describes the methods.
     """
 
     async def join_within(self, connection: object, start: Start, quota: Quota) -> tuple[int, str] | None: ...
@@ -100,7 +100,7 @@ class PendingStarts(Protocol):
     async def start_within(self, connection: object, start: Start) -> tuple[RunState, bool]: ...
 
 
-class Store:
+class SqliteStore:
     """One process's handle on a SQLite database. The protocol in `_store/interface.py` describes the public members.
 
     Args:
@@ -113,18 +113,19 @@ class Store:
     Attributes:
         pending_starts: set by a test client; None otherwise.
         ids: the highest row ids that this store has seen.
-        readings: the readers from `open_reader`, which are closed with the store.
-        _writer: the write connection; None after a failure, until it is reopened.
+        readers: the readers from `open_reader`, which are closed with the store.
+        _write_connection: the write connection; None after a failure, until it is reopened.
         _data_version: SQLite's ``data_version`` at the last read of others' commits; -1 forces the next read.
-        _looked_at: when others' commits were last checked for.
+        _last_polled_at: when others' commits were last checked for.
         _was_interested: whether anything in this process depended on changes at that time.
         _synchronous: the durability that the write connection is currently set to.
-        _opened: whether `ids` has been read once. The commits before that are not reported as changes.
+        _has_read_ids: whether `ids` has been read once. The commits before that are not reported as changes.
         _has_turn: whether this store holds the write lock.
-        _is_lost: whether the last check found one of the database's files deleted or replaced.
+        _has_lost_file: whether the last check found one of the database's files deleted or replaced.
         _undelivered: changes that were read or committed, but not yet handed to the event loop.
-        _files: the identity of the database, its log and its shared-memory file when they were opened, by path.
-        _folder: the identity and modification time of their folder at the last check.
+        _identity_by_path: the identity of the database, its log and its shared-memory file when they were opened, by
+            path.
+        _folder_stat: the identity and modification time of their folder at the last check.
     """
 
     dialect = DIALECT
@@ -145,34 +146,34 @@ class Store:
         prepare_folder(path)
         if warning := check_filesystem(path):
             logging.getLogger("osprotocol").warning("%s", warning)
-        check_one_file(path)
+        check_single_file(path)
         self.path = path
         self.clock = clock
         self.lock = threading.Lock()
-        self.ids = Ids()
+        self.ids = LastIds()
         self.owned = OwnedRuns()
-        self.pending_work = PendingWork()
+        self.work_hints = WorkHints()
         self.worker_status_check = WorkerStatusCheck()
         self.counters = StoreCounters()
         self.change_filter = ChangeFilter()
         self.before_commit: Callable[[Transaction], None] = lambda transaction: None
         self._durability = durability
         self._vfs = vfs
-        self._process = ForkGuard()
-        self._writer: apsw.Connection | None = None
+        self._fork_guard = ForkGuard()
+        self._write_connection: apsw.Connection | None = None
         self._data_version = -1
-        self._looked_at = 0
+        self._last_polled_at = 0
         self._was_interested = False
         self._synchronous = durability
         self._closed = False
-        self._opened = False
+        self._has_read_ids = False
         self._has_turn = False
-        self._is_lost = False
+        self._has_lost_file = False
         self._undelivered: dict[int, Change] = {}
         self._errors = ErrorLog()
-        self.readings: list[SqliteReader] = []
+        self.readers: list[SqliteReader] = []
         connection = self._connect()
-        with translated(path), closed_on_error(connection):
+        with translate_errors(path), closed_on_error(connection):
             self.locks = hold(path)
             self._folder_path = os.path.dirname(self.locks.path)
             try:
@@ -180,15 +181,15 @@ class Store:
                 retry_while_busy(lambda: system.protect_like(path, companions))
                 upgrade(connection, path, self.locks)
                 warn_of_restate_copy(connection, path)
-                self._files = self._find_files()
-                self._folder = self._look_at_folder()
+                self._identity_by_path = self._read_file_identities()
+                self._folder_stat = self._stat_folder()
                 self.loop_reader = SqliteReader(path, open_reader(path, vfs=vfs), self.locks, self.check_usable)
-                with closed_on_error(self.loop_reader.reader):
-                    self._writer = connection
-                    self._notice(connection)
+                with closed_on_error(self.loop_reader.connection):
+                    self._write_connection = connection
+                    self._collect_changes(connection)
             except BaseException:
                 with self.locks.released():
-                    give_up(connection)
+                    close_quietly(connection)
                 raise
 
     # ------------------------------------------------------------------ opening
@@ -197,10 +198,10 @@ class Store:
         """Open a write connection. All of them come from here, so that tests can change their settings."""
         return open_connection(self.path, self._durability, vfs=self._vfs)
 
-    def _open(self) -> apsw.Connection:
+    def _reconnect(self) -> apsw.Connection:
         """Open a new write connection after a failure, and reset what was cached about the old one."""
         connection = self._connect()
-        with translated(self.path), closed_on_error(connection):
+        with translate_errors(self.path), closed_on_error(connection):
             migrate(connection, self.path)
         self._synchronous = self._durability
         self._data_version = -1
@@ -217,7 +218,7 @@ class Store:
             EngineClosedError: the store is closed.
             ForkedProcessError: the store was inherited through a fork.
         """
-        self._process.check()
+        self._fork_guard.check()
         if self._closed:
             raise EngineClosedError()
 
@@ -232,27 +233,29 @@ class Store:
             StoreError: the database, its log or its shared-memory file was deleted or replaced. This is also logged
                 once.
         """
-        folder = self._look_at_folder()
-        if folder == self._folder and not closely and not self._is_lost:
+        folder = self._stat_folder()
+        if folder == self._folder_stat and not closely and not self._has_lost_file:
             return
-        self._folder = folder
-        lost_paths = [name for name, identity in self._find_files().items() if identity != self._files[name]]
+        self._folder_stat = folder
+        lost_paths = [
+            name for name, identity in self._read_file_identities().items() if identity != self._identity_by_path[name]
+        ]
         if lost_paths:
             error = StoreError(
                 lost_paths[0], "was deleted or replaced while this process had it open; restart the process"
             )
-            if not self._is_lost:
-                self._is_lost = True
+            if not self._has_lost_file:
+                self._has_lost_file = True
                 _log.error("%s", error)
             raise error
-        self._is_lost = False
+        self._has_lost_file = False
 
-    def _find_files(self) -> dict[str, tuple[int, int] | None]:
+    def _read_file_identities(self) -> dict[str, tuple[int, int] | None]:
         """Return the current identity of the database, its log and its shared-memory file, by path."""
         names = (str(self.path), f"{self.locks.path}-wal", f"{self.locks.path}-shm")
-        return {name: identity_of(name) for name in names}
+        return {name: file_identity(name) for name in names}
 
-    def _look_at_folder(self) -> tuple[int, int, int] | None:
+    def _stat_folder(self) -> tuple[int, int, int] | None:
         """Return the device, inode and modification time of the database's folder; None if they cannot be read."""
         try:
             stat = os.stat(self._folder_path)
@@ -266,18 +269,18 @@ class Store:
     def close(self) -> None:
         """Close all connections. Do nothing in a forked child, where they belong to the parent."""
         with self.lock:
-            if self._closed or not self._process.is_here:
+            if self._closed or not self._fork_guard.is_same_process:
                 return
             self._closed = True
             self._end_turn()
             # SQLite checkpoints and deletes the log when the last connection closes, which our locks would prevent.
-            last = self._writer or self.loop_reader.reader
-            for connection in (self.loop_reader.reader, *(reader.reader for reader in self.readings)):
+            last = self._write_connection or self.loop_reader.connection
+            for connection in (self.loop_reader.connection, *(reader.connection for reader in self.readers)):
                 if connection is not last:
-                    give_up(connection)
+                    close_quietly(connection)
             with self.locks.released():
-                give_up(last)  # if the checkpoint fails, the log stays and the next open recovers it
-            self._writer = None
+                close_quietly(last)  # if the checkpoint fails, the log stays and the next open recovers it
+            self._write_connection = None
 
     # ------------------------------------------------------------------ writing
 
@@ -289,7 +292,7 @@ class Store:
         several commits, so that the damage fails only the operations that touch it.
         """
         batch = CommitBatch(operations)
-        if isinstance(self._try(batch), CorruptDatabaseError):
+        if isinstance(self._try_commit(batch), CorruptDatabaseError):
             batch.split(self)
         return batch
 
@@ -313,17 +316,17 @@ class Store:
         """Start the commit without waiting: there is no server to send it to."""
         start_commit()
 
-    def _try(self, batch: CommitBatch) -> OSProtocolError | None:
+    def _try_commit(self, batch: CommitBatch) -> OSProtocolError | None:
         """Run the batch in one transaction, and record the outcome in `batch`. Return the error, or None on success."""
         operations = batch.operations
         transaction: SqliteTransaction | None = None
         last_delivered_id = self.ids.journal
         try:
-            connection = self._connected()
+            connection = self._checked_connection()
             self._catch_up(connection)
             last_delivered_id = self.ids.journal
             self._begin(connection, operations)
-            batch.external_changes = self._notice(connection)
+            batch.external_changes = self._collect_changes(connection)
             last_delivered_id = self.ids.journal
             transaction = SqliteTransaction(connection, self.ids, self.owned, self.clock.now())
             for operation in operations:
@@ -334,7 +337,7 @@ class Store:
                 transaction.write()
             connection.execute("COMMIT")
         except Exception as error:  # noqa: BLE001 - any error must fail only this batch, not the committing thread
-            failure = failure_of(error, self.path)
+            failure = commit_error(error, self.path)
             if not self._read_back(transaction):
                 # The stored states are uncertain, so drop the cached ones. Also move the journal position back, so that
                 # whatever did reach the file is read as another process's commit.
@@ -377,14 +380,14 @@ class Store:
         event loop.
         """
         try:
-            connection = self._connected()
+            connection = self._checked_connection()
             self._catch_up(connection)
-            self._take_turn(IMPATIENT_MS)
-            set_busy_timeout(connection, IMPATIENT_MS)
+            self._take_turn(LOOP_BUSY_TIMEOUT_MS)
+            set_busy_timeout(connection, LOOP_BUSY_TIMEOUT_MS)
             try:
                 self._begin(connection, operations)
             finally:
-                set_busy_timeout(connection, BUSY_MS)
+                set_busy_timeout(connection, BUSY_TIMEOUT_MS)
         except apsw.BusyError:
             self._end_turn()
             return False
@@ -395,7 +398,7 @@ class Store:
     def _begin(self, connection: apsw.Connection, operations: list[Operation]) -> None:
         """Take the write lock and begin a transaction, unless `begin_at_once` has already done so."""
         if not connection.in_transaction:
-            self._take_turn(BUSY_MS)
+            self._take_turn(BUSY_TIMEOUT_MS)
             self._set_synchronous(connection, any(operation.force_sync for operation in operations))
             connection.execute("BEGIN IMMEDIATE")
 
@@ -411,15 +414,15 @@ class Store:
             self._has_turn = False
             self.locks.end_writing()
 
-    def _connected(self) -> apsw.Connection:
+    def _checked_connection(self) -> apsw.Connection:
         """Return the write connection, after checking the store and its files. Reopen it if a failure has closed it."""
-        if self._writer is not None and self._writer.in_transaction:
-            return self._writer  # the checks were made when the transaction began
+        if self._write_connection is not None and self._write_connection.in_transaction:
+            return self._write_connection  # the checks were made when the transaction began
         self.check_usable()
         self.check_file(closely=False)
-        if self._writer is None:
-            self._writer = self._open()
-        return self._writer
+        if self._write_connection is None:
+            self._write_connection = self._reconnect()
+        return self._write_connection
 
     def _set_synchronous(self, connection: apsw.Connection, force_sync: bool) -> None:
         """Set the durability of the next transaction. `force_sync` turns ``normal`` into ``full``."""
@@ -436,23 +439,23 @@ class Store:
         """
         # Keep the connection if a file was deleted or replaced. It may be the last one that has the log open, and it
         # copies the log into the database when it is closed.
-        if self._writer is not None and self._is_lost and not self._writer.in_transaction:
+        if self._write_connection is not None and self._has_lost_file and not self._write_connection.in_transaction:
             return False
-        if self._writer is not None:
+        if self._write_connection is not None:
             with contextlib.suppress(apsw.Error):  # the connection is closed in any case
-                if self._writer.in_transaction:
-                    self._writer.execute("ROLLBACK")
-            give_up(self._writer)
-            self._writer = None
+                if self._write_connection.in_transaction:
+                    self._write_connection.execute("ROLLBACK")
+            close_quietly(self._write_connection)
+            self._write_connection = None
         if transaction is None:
             return False
         try:
-            self._writer = self._open()
-            return transaction.is_in(self._writer)
+            self._write_connection = self._reconnect()
+            return transaction.is_stored_in(self._write_connection)
         except (apsw.Error, OSProtocolError):
             return False
 
-    def _notice(self, connection: apsw.Connection) -> dict[int, Change]:
+    def _collect_changes(self, connection: apsw.Connection) -> dict[int, Change]:
         """Read others' new commits, and return all changes that the event loop has not yet received, by run key."""
         changes = self._read_external(connection)
         if self._undelivered:
@@ -462,8 +465,8 @@ class Store:
 
     def _catch_up(self, connection: apsw.Connection) -> None:
         """After an idle period, read others' commits before taking the write lock, so that no writer waits for that."""
-        for _ in range(_CATCH_UP_ROUNDS):
-            if self._has_turn or abs(self.clock.now() - self._looked_at) <= _CATCH_UP_AFTER_US:
+        for _ in range(_MAX_CATCH_UP_ROUNDS):
+            if self._has_turn or abs(self.clock.now() - self._last_polled_at) <= _CATCH_UP_AFTER_US:
                 return
             with self.locks.reading():
                 merge_changes(self._undelivered, self._read_external(connection))
@@ -480,14 +483,14 @@ class Store:
             # Read in one snapshot: a commit between two of the reads would be delivered in part, or twice.
             with contextlib.nullcontext() if connection.in_transaction else connection:
                 last_event, last_run, last_request, last_log = connection.execute(QUERIES["last_ids"]).get
-                changes = self._changed_since(connection, self.ids.journal, last_event) if self._opened else {}
+                changes = self._changed_since(connection, self.ids.journal, last_event) if self._has_read_ids else {}
             # Advance only after the reads have succeeded, so that the next call repeats a failed one.
             self.ids.journal, self.ids.run = last_event, last_run
             self.ids.request, self.ids.log = last_request, last_log
             self._data_version = version
-            self._opened = True
+            self._has_read_ids = True
             self.worker_status_check.request()
-        self._looked_at, self._was_interested = now, is_interested
+        self._last_polled_at, self._was_interested = now, is_interested
         return changes
 
     def _is_keeping_up(self, connection: apsw.Connection, since: int, backlog: int) -> bool:
@@ -500,16 +503,16 @@ class Store:
         if backlog <= _FEW_EVENTS:
             return True
         oldest_unread_at: int = connection.execute(QUERIES["first_instant_since"], (since,)).get
-        unread_us = self.clock.now() - max(oldest_unread_at, self._looked_at)
+        unread_us = self.clock.now() - max(oldest_unread_at, self._last_polled_at)
         return self._was_interested and unread_us <= _BEHIND_US
 
-    def _runs_since(self, connection: apsw.Connection, since: int, backlog: int) -> tuple[set[int], set[int]]:
+    def _changed_keys_since(self, connection: apsw.Connection, since: int, backlog: int) -> tuple[set[int], set[int]]:
         """Return the keys of the runs found changed after journal id `since`, and the subset that matters here.
 
         `backlog` is the number of new events. If that exceeds the number of runs that a client watches, it queries only
         those runs, so the cost does not grow with the time that it was idle. A client that is behind also leaves the
         callbacks that workflows declare to the workers, and to the clients that are keeping up. The first set includes
-        `_TOMBSTONE` if runs were deleted.
+        `_TOMBSTONE_KEY` if runs were deleted.
         """
 
         def keys(query: str, *arguments: str) -> set[Any]:
@@ -518,10 +521,10 @@ class Store:
         watched = self.change_filter.watched_runs()
         if watched is None or backlog <= len(watched.keys) + len(watched.ids):
             changed = keys("runs_since")
-            relevant = self.change_filter.watched_among(changed, is_served=False)
+            relevant = self.change_filter.filter_watched(changed, is_served=False)
         else:
-            changed = keys("watched_runs_since", encode([_TOMBSTONE, *watched.keys]), encode(watched.ids))
-            relevant = changed - {_TOMBSTONE}
+            changed = keys("watched_runs_since", encode([_TOMBSTONE_KEY, *watched.keys]), encode(watched.ids))
+            relevant = changed - {_TOMBSTONE_KEY}
         statuses = self.change_filter.statuses_with_callbacks()
         if statuses and (watched is None or self._is_keeping_up(connection, since, backlog)):
             relevant = relevant | keys("runs_with_status_since", encode([status.value for status in statuses]))
@@ -530,20 +533,20 @@ class Store:
     def _changed_since(self, connection: apsw.Connection, since: int, newest: int) -> dict[int, Change]:
         """Return the new state and events of each relevant run that has changed after journal id `since`.
 
-        `newest` is the highest journal id. This also updates `counters`, `pending_work` and `owned`.
+        `newest` is the highest journal id. This also updates `counters`, `work_hints` and `owned`.
         """
-        changed, relevant = self._runs_since(connection, since, backlog=newest - since)
+        changed, relevant = self._changed_keys_since(connection, since, backlog=newest - since)
         self.counters.count_external_commit()
-        if _TOMBSTONE in changed:
+        if _TOMBSTONE_KEY in changed:
             self.counters.count_deletion()
             # The events that would show the end of a deleted run are gone too, so check that each owned run exists.
             changed |= {key for key in self.owned if not connection.execute(QUERIES["load_run"], (key,)).fetchall()}
-        keys_to_load = relevant | self.owned.among(changed)
+        keys_to_load = relevant | self.owned.filter_cached(changed)
         if self.owned.worker_key is not None:  # until it joins, a worker needs no hints: it searches then
             ready, run_due_at, limit_due_at = connection.execute(QUERIES["left_to_do"], (encode(list(changed)),)).get
-            self.pending_work.add_ready(ready)  # without a prediction: a search costs no round trip here
-            self.pending_work.add_timer(run_due_at)
-            self.pending_work.add_timer(limit_due_at)
+            self.work_hints.add_ready(ready)  # without a prediction: a search costs no round trip here
+            self.work_hints.add_timer(run_due_at)
+            self.work_hints.add_timer(limit_due_at)
         changes = {}
         for key in sorted(keys_to_load):
             try:
@@ -564,17 +567,17 @@ class Store:
 
     def shrink(self) -> bool:
         """Release some free pages to the file system. Return whether more are left."""
-        with self.lock, translated(self.path):
-            connection = self._connected()
+        with self.lock, translate_errors(self.path):
+            connection = self._checked_connection()
             try:
-                self._take_turn(BUSY_MS)
-                return free_some(connection, self.path, self._has_workers)
+                self._take_turn(BUSY_TIMEOUT_MS)
+                return release_free_pages(connection, self.path, self._has_workers)
             finally:
                 self._end_turn()
 
     def _has_workers(self) -> bool:
         """Return whether any worker of this database is alive, in this process or another."""
-        workers: list[Any] = self._connected().execute(QUERIES["living_workers"]).fetchall()
+        workers: list[Any] = self._checked_connection().execute(QUERIES["living_workers"]).fetchall()
         return any(self.locks.is_alive(key) for key, *_ in workers)
 
     def follow(self, at_least_s: float = 0.0) -> None:
@@ -588,8 +591,8 @@ class Store:
         if not self.lock.acquire(blocking=False):
             return None
         try:
-            with translated(self.path), self.locks.reading():
-                return self._notice(self._connected())
+            with translate_errors(self.path), self.locks.reading():
+                return self._collect_changes(self._checked_connection())
         finally:
             self.lock.release()
 
@@ -599,7 +602,7 @@ class Store:
         if self.locks.is_anyone_writing() or not self.lock.acquire(blocking=False):
             return True
         try:
-            version = self._connected().execute("PRAGMA data_version").get
+            version = self._checked_connection().execute("PRAGMA data_version").get
             return bool(version != self._data_version or self._undelivered)
         except (apsw.Error, StoreError):
             return True
@@ -615,6 +618,6 @@ class Store:
         """
         self.check_usable()
         reader = SqliteReader(self.path, open_reader(self.path, vfs=self._vfs), self.locks)
-        reader.reader.set_progress_handler(is_abandoned, _LOOK_UP_AFTER)
-        self.readings.append(reader)
+        reader.connection.set_progress_handler(is_abandoned, _PROGRESS_INTERVAL)
+        self.readers.append(reader)
         return reader

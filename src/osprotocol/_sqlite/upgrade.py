@@ -18,12 +18,12 @@ import apsw
 
 from osprotocol._foundation.platform import system
 from osprotocol._sqlite.backup import copy_into
-from osprotocol._sqlite.database import IN_USE, SCHEMA_VERSION, migrate, retry_while_busy, version_of
+from osprotocol._sqlite.database import IN_USE_MESSAGE, SCHEMA_VERSION, migrate, retry_while_busy, schema_version_of
 from osprotocol._sqlite.locks import FileLocks
 from osprotocol.errors import EngineError, StorageFullError, StoreError
 
-_WITHOUT_COPY = "OSP_UPGRADE_WITHOUT_COPY"
-_OR_WITHOUT_COPY = f"or set {_WITHOUT_COPY}=1 to upgrade without a copy, which cannot be undone"
+_WITHOUT_COPY_VARIABLE = "OSP_UPGRADE_WITHOUT_COPY"
+_WITHOUT_COPY_HINT = f"or set {_WITHOUT_COPY_VARIABLE}=1 to upgrade without a copy, which cannot be undone"
 
 _log = logging.getLogger("osprotocol")
 
@@ -31,7 +31,7 @@ _log = logging.getLogger("osprotocol")
 class NoRoomForCopyError(StorageFullError):
     """The disk has no room for the copy of a file that needs an upgrade."""
 
-    _text = f"{{where}}: not upgraded, because {{detail}}; free some space, {_OR_WITHOUT_COPY}"
+    _text = f"{{where}}: not upgraded, because {{detail}}; free some space, {_WITHOUT_COPY_HINT}"
 
 
 def upgrade(connection: apsw.Connection, path: Path, locks: FileLocks) -> None:
@@ -52,9 +52,9 @@ def upgrade(connection: apsw.Connection, path: Path, locks: FileLocks) -> None:
         nonlocal old_version, copy
         workers = connection.execute("SELECT key FROM workers").fetchall()
         if any(locks.is_alive(key) for (key,) in workers if isinstance(key, int)):
-            raise EngineError(str(path), IN_USE)
+            raise EngineError(str(path), IN_USE_MESSAGE)
         old_version = version
-        if os.environ.get(_WITHOUT_COPY) != "1":
+        if os.environ.get(_WITHOUT_COPY_VARIABLE) != "1":
             copy = _keep_copy(connection, file, version)
 
     try:
@@ -62,18 +62,22 @@ def upgrade(connection: apsw.Connection, path: Path, locks: FileLocks) -> None:
     except StorageFullError as error:
         if copy is None:
             raise
-        _discard(connection, copy, old_version)
+        _discard_copy(connection, copy, old_version)
         raise NoRoomForCopyError(str(path), "the disk has no room for both a copy and the upgrade") from error
     if old_version:
         _log.warning(
-            "%s: upgraded from schema version %d to %d. %s", path, old_version, SCHEMA_VERSION, _undo(file, copy)
+            "%s: upgraded from schema version %d to %d. %s",
+            path,
+            old_version,
+            SCHEMA_VERSION,
+            _undo_instructions(file, copy),
         )
 
 
-def _undo(file: Path, copy: Path | None) -> str:
+def _undo_instructions(file: Path, copy: Path | None) -> str:
     """Return the instructions for undoing the upgrade, or a note that there is no copy if `copy` is None."""
     if copy is None:
-        return f"No copy was kept, because {_WITHOUT_COPY} is set."
+        return f"No copy was kept, because {_WITHOUT_COPY_VARIABLE} is set."
     return (
         f"A copy of the old file is {system.quote(str(copy))}; delete it once you are sure to stay on this version. "
         f"To go back, stop all processes, remove {file.name}-wal and {file.name}-shm, and rename the copy to "
@@ -94,14 +98,14 @@ def _keep_copy(connection: apsw.Connection, file: Path, version: int) -> Path:
         if free_bytes < size_bytes:
             raise NoRoomForCopyError(str(file), f"its copy needs {size_bytes} bytes, and {free_bytes} are free")
         _write_copy(file, partial)
-        copy = _name_for(partial, f"{file.name}.v{version}")
+        copy = _choose_copy_path(partial, f"{file.name}.v{version}")
         retry_while_busy(lambda: partial.replace(copy))
     except apsw.FullError as error:
         raise NoRoomForCopyError(str(file), f"the disk has no room for its copy of {size_bytes} bytes") from error
     except (OSError, apsw.Error) as error:
         problem = f"not upgraded: cannot write its copy of {size_bytes} bytes ({error})"
         advice = f"check the free space and permissions of {file.parent}"
-        raise StoreError(str(file), f"{problem}; {advice}, {_OR_WITHOUT_COPY}") from error
+        raise StoreError(str(file), f"{problem}; {advice}, {_WITHOUT_COPY_HINT}") from error
     finally:
         with contextlib.suppress(OSError):
             partial.unlink()
@@ -119,7 +123,7 @@ def _write_copy(file: Path, partial: Path) -> None:
     system.share_like(file, partial)
 
 
-def _name_for(partial: Path, stem: str) -> Path:
+def _choose_copy_path(partial: Path, stem: str) -> Path:
     """Return the path for the finished copy: the first free one of ``STEM.bak``, ``STEM.2.bak`` and so on.
 
     An existing file with the same content as `partial` counts as free, because an interrupted upgrade has left it.
@@ -131,12 +135,12 @@ def _name_for(partial: Path, stem: str) -> Path:
     return copy
 
 
-def _discard(connection: apsw.Connection, copy: Path, version: int) -> None:
+def _discard_copy(connection: apsw.Connection, copy: Path, version: int) -> None:
     """Delete the copy after a failed upgrade, unless another process has upgraded the file since and relies on it."""
     with contextlib.suppress(apsw.Error, OSError):
         connection.execute("BEGIN IMMEDIATE")
         try:
-            if version_of(connection) == version:
+            if schema_version_of(connection) == version:
                 copy.unlink()
         finally:
             connection.execute("ROLLBACK")

@@ -16,11 +16,11 @@ from pathlib import Path
 import apsw
 
 from osprotocol._foundation.clock import stand_still
-from osprotocol._sqlite.database import closed_on_error, give_up, open_connection, translated
+from osprotocol._sqlite.database import close_quietly, closed_on_error, open_connection, translate_errors
 from osprotocol._sqlite.locks import FileLocks, hold_file
 
-_TRIES = 3
-_PAUSE_S = 0.1
+_MAX_TRIES = 3
+_RETRY_DELAY_S = 0.1
 """The delay between checkpoints, so that ordinary reads can end."""
 _WRITER_TIMEOUT_S = 1.0
 
@@ -39,16 +39,16 @@ async def held_log_bytes(path: Path, at_least: int) -> int:
 
 
 def _measure(path: Path, at_least: int) -> int:
-    """Checkpoint up to `_TRIES` times, and return the bytes left in the log; 0 once they are below `at_least`."""
+    """Checkpoint up to `_MAX_TRIES` times, and return the bytes left in the log; 0 once they are below `at_least`."""
     connection = open_connection(path, "full")
     with closed_on_error(connection):
         locks = hold_file(path)
     try:
-        with translated(path):
+        with translate_errors(path):
             held_bytes = 0
-            for attempt in range(_TRIES):
+            for attempt in range(_MAX_TRIES):
                 if attempt:
-                    stand_still(_PAUSE_S)
+                    stand_still(_RETRY_DELAY_S)
                 _checkpoint(connection, locks)
                 # NOOP only reports the progress of checkpoints.
                 [(_, log_pages, copied_pages)] = connection.execute("PRAGMA wal_checkpoint(NOOP)")
@@ -58,7 +58,7 @@ def _measure(path: Path, at_least: int) -> int:
             return held_bytes
     finally:
         with locks.released():
-            give_up(connection)
+            close_quietly(connection)
 
 
 def _log_size(path: Path) -> int:

@@ -18,14 +18,14 @@ from osprotocol._lifecycle.edits import payload_of
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._text.changes import changes_between
 from osprotocol._values.json import decode, decode_or, encode
-from osprotocol._values.redaction import with_marks
+from osprotocol._values.redaction import merge_secrets_schemas
 from osprotocol.engine import Acting
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.http import AuditEntry
 
 LOCAL = "local"
 """The ``via`` of an actor who opened the database directly, from the library or the terminal."""
-_CHANGES = 20
+_MAX_LISTED_CHANGES = 20
 """How many of the changed fields of an edit a record lists."""
 _ERASABLE = ("reason", "changes")
 """The keys of the details that can hold a run's data, and so make up the record's text."""
@@ -58,7 +58,7 @@ class AuditRecord(NamedTuple):
     detail: str = "{}"
 
 
-_ACTIONS: dict[type[tuple[object, ...]], str] = {
+_ACTION_BY_COMMAND: dict[type[tuple[object, ...]], str] = {
     c.Start: "run.start",
     c.Pause: "run.pause",
     c.Resume: "run.resume",
@@ -72,7 +72,7 @@ _ACTIONS: dict[type[tuple[object, ...]], str] = {
 """The name in the audit log of each command that is audited."""
 
 
-def record_of(
+def audit_record_of(
     now: int, command: c.Command, run: str, reply: object, actor: Acting | None, before: RunState | None
 ) -> AuditRecord | None:
     """Return the audit record of a command; None if the command is not audited, or no person issued it.
@@ -85,7 +85,7 @@ def record_of(
         actor: the person for whom a server acts; None for a caller that has opened the database directly.
         before: the run's state before the command; None for a new run.
     """
-    action = _ACTIONS.get(type(command))
+    action = _ACTION_BY_COMMAND.get(type(command))
     # A request without an epoch was opened from outside the workflow's code.
     if action is None and isinstance(command, c.OpenRequest) and command.epoch is None and actor is not None:
         action = "request.open"
@@ -96,7 +96,7 @@ def record_of(
     if by is None:
         return None  # started by code, without a signed-in person
     request = reply if isinstance(reply, RequestState) else None
-    detail = _detail(command, request) | _edit(command, request, before)
+    detail = _detail(command, request) | _edit_detail(command, request, before)
     return AuditRecord(now, by, via, action, run, None if request is None else request.id, encode(detail))
 
 
@@ -129,7 +129,7 @@ def _detail(command: c.Command, request: RequestState | None) -> dict[str, objec
     return {name: value for name, value in detail.items() if value is not None}
 
 
-def _edit(command: c.Command, request: RequestState | None, before: RunState | None) -> dict[str, object]:
+def _edit_detail(command: c.Command, request: RequestState | None, before: RunState | None) -> dict[str, object]:
     """Return the details that list what a vote changed in a request's payload; empty if it changed nothing."""
     if not isinstance(command, c.Vote) or command.value is None or request is None or before is None:
         return {}
@@ -137,10 +137,10 @@ def _edit(command: c.Command, request: RequestState | None, before: RunState | N
     changes = changes_between(
         decode(payload_of(earlier)),
         decode(payload_of(request)),
-        with_marks(decode(request.schema), request.payload, earlier.answer, request.answer),
+        merge_secrets_schemas(decode(request.schema), request.payload, earlier.answer, request.answer),
     )
-    listed = [{"field": change.field, "from": change.old, "to": change.new} for change in changes[:_CHANGES]]
-    overflow = {"moreChanges": len(changes) - _CHANGES} if len(changes) > _CHANGES else {}
+    listed = [{"field": change.field, "from": change.old, "to": change.new} for change in changes[:_MAX_LISTED_CHANGES]]
+    overflow = {"moreChanges": len(changes) - _MAX_LISTED_CHANGES} if len(changes) > _MAX_LISTED_CHANGES else {}
     return {"changes": listed, **overflow} if listed else {}
 
 
@@ -186,7 +186,7 @@ def append_to_chain(
         number += 1
         if text is not None:
             texts.append((number, record.run, text))
-        last_hash = chained(last_hash, number, record)
+        last_hash = chain_hash(last_hash, number, record)
         rows.append((number, *record, last_hash))
     change_many("add_audit", rows)
     if texts:
@@ -194,12 +194,12 @@ def append_to_chain(
     return ChainLink(number, last_hash)
 
 
-def chained(previous_hash: str, number: int, record: AuditRecord) -> str:
+def chain_hash(previous_hash: str, number: int, record: AuditRecord) -> str:
     """Return the hash of a record, which also covers its number and the hash of the previous record."""
     return hashlib.sha256(encode([previous_hash, number, *record]).encode()).hexdigest()
 
 
-def first_altered(rows_of: Callable[[str], Iterable[tuple[Any, ...]]]) -> int | None:
+def first_tampered_record(rows_of: Callable[[str], Iterable[tuple[Any, ...]]]) -> int | None:
     """Return the number of the first record that was changed, removed or moved; None if the log is intact.
 
     The chain alone does not reveal that it was truncated or rebuilt entirely. For that, compare the number and hash of
@@ -208,11 +208,11 @@ def first_altered(rows_of: Callable[[str], Iterable[tuple[Any, ...]]]) -> int | 
     Args:
         rows_of: iterates over the rows of a named query.
     """
-    first_numbers = _first_break(rows_of("whole_audit")), _first_altered_text(rows_of("whole_audit_texts"))
+    first_numbers = _first_break(rows_of("whole_audit")), _first_tampered_text(rows_of("whole_audit_texts"))
     return min((number for number in first_numbers if number is not None), default=None)
 
 
-def _first_altered_text(rows: Iterable[tuple[Any, ...]]) -> int | None:
+def _first_tampered_text(rows: Iterable[tuple[Any, ...]]) -> int | None:
     """Return the number of the first record whose text was changed, or is missing although its run still exists."""
     number = 0
     try:
@@ -230,7 +230,7 @@ def _first_break(rows: Iterable[tuple[object, ...]]) -> int | None:
     try:
         for number, *columns, stored_hash in rows:
             record = AuditRecord._make(columns)
-            if number != expected_number or chained(previous_hash, expected_number, record) != stored_hash:
+            if number != expected_number or chain_hash(previous_hash, expected_number, record) != stored_hash:
                 return expected_number
             previous_hash, expected_number = str(stored_hash), expected_number + 1
     except (UnicodeDecodeError, CorruptDatabaseError):

@@ -14,7 +14,7 @@ from urllib.parse import quote
 from osprotocol._store.reader import Reader
 from osprotocol.errors import NotSupportedError
 
-ADDRESS, SECRET = "address", "callback-secret"
+ADDRESS_SETTING, SECRET_SETTING = "address", "callback-secret"
 """The names of two settings that the server stores: its last known address, and the secret from which the tokens of
 callback URLs and its Web Push key derive."""
 
@@ -25,7 +25,7 @@ def url_for(reader: Reader, key: str, name: str) -> str:
     Raises:
         NotSupportedError: no server has served this database yet, so its address is unknown.
     """
-    setting_rows = [reader.rows("find_setting", (setting,)) for setting in (ADDRESS, SECRET)]
+    setting_rows = [reader.rows("find_setting", (setting,)) for setting in (ADDRESS_SETTING, SECRET_SETTING)]
     if not all(setting_rows):
         raise NotSupportedError("callback_url()", "embedded", "start 'osp serve' on this database to receive the call")
     (((address,),), ((secret,),)) = setting_rows

@@ -17,12 +17,12 @@ from osprotocol._tracing.error_log import ErrorLog
 
 _POLL_S = 0.025
 """The interval between polls if the watcher is missing or not exact."""
-_SOON_S = 0.001
+_RETRY_S = 0.001
 """The delay before another try if a signaled commit cannot be read, as while this process is committing."""
-_DROPPED_S = 0.005
+_WAKE_DELAY_S = 0.005
 """The delay before a store is made to listen. Code that only starts a run has dropped the run's handle by then, and so
 needs no listening connection."""
-_MOST_NEEDLESS = 8
+_MAX_IRRELEVANT_SIGNALS = 8
 """After this many signals in a row that brought nothing for this process, the feed ignores signals and only polls.
 
 That lasts while this process keeps committing: the signals are its own, and each commit reads those of others anyway.
@@ -34,7 +34,7 @@ class ChangeFeed:
 
     The feed is in one of three states:
 
-    - *Inactive*: nothing needs changes. `ensure` starts polling.
+    - *Inactive*: nothing needs changes. `ensure_active` starts polling.
     - *Polling*: a timer calls `_poll`, and signals deliver commits in between. A poll that finds the database quiet
       puts the feed to sleep. Without a watcher, the feed never sleeps.
     - *Asleep*: no timer is set, so an idle process does no work. On SQLite, the next write to the log resumes polling.
@@ -57,117 +57,124 @@ class ChangeFeed:
         self._store = store
         self._writer = writer
         self._distribute = distribute
-        self._handle: asyncio.TimerHandle | None = None
-        self._waking: asyncio.TimerHandle | None = None
-        self._stopped = False
-        self._watch = watch
+        self._poll_timer: asyncio.TimerHandle | None = None
+        self._wake_timer: asyncio.TimerHandle | None = None
+        self._is_stopped = False
+        self._watcher = watch
         self._is_exact = watch is not None and watch.is_exact
-        self._pause_s = _SOON_S if self._is_exact else _POLL_S
+        self._poll_interval_s = _RETRY_S if self._is_exact else _POLL_S
         self._errors = ErrorLog()
         # The feed "listens" while the watcher's descriptor is registered with the event loop.
-        self._asleep = self._is_listening = False
+        self._is_asleep = self._is_listening = False
         # The store's counters as of the last poll, and the number of irrelevant signals in a row.
-        self._commits = self._external_commits = self._needless = 0
+        self._commits = self._external_commits = self._irrelevant_signals = 0
         self._loop = asyncio.get_running_loop()
 
-    def ensure(self) -> None:
+    def ensure_active(self) -> None:
         """Activate the feed if anything needs changes, and wake a store that has stopped listening to its server."""
         change_filter = self._store.change_filter
-        if self._store.is_resting and self._waking is None and not self._stopped and change_filter.is_interested():
-            self._waking = self._loop.call_later(_DROPPED_S, self._wake_store)
-        if self._handle is None and not self._asleep and not self._stopped and change_filter.is_interested():
-            self._poll_in(self._pause_s)
-            self._listen(not self._is_exact and self._needless < _MOST_NEEDLESS)
+        if (
+            self._store.is_resting
+            and self._wake_timer is None
+            and not self._is_stopped
+            and change_filter.is_interested()
+        ):
+            self._wake_timer = self._loop.call_later(_WAKE_DELAY_S, self._wake_store)
+        if self._poll_timer is None and not self._is_asleep and not self._is_stopped and change_filter.is_interested():
+            self._poll_in(self._poll_interval_s)
+            self._set_listening(not self._is_exact and self._irrelevant_signals < _MAX_IRRELEVANT_SIGNALS)
 
-    def hurry(self) -> None:
+    def resume_signals(self) -> None:
         """React to signals again if they were being ignored, because a caller is waiting for another process."""
-        self._needless = 0
-        if self._handle is not None and not self._is_exact:
-            self._listen(True)
+        self._irrelevant_signals = 0
+        if self._poll_timer is not None and not self._is_exact:
+            self._set_listening(True)
 
     def _wake_store(self) -> None:
         """Make the store listen to its server, if anything is still waiting for changes."""
-        self._waking = None
+        self._wake_timer = None
         self.release_dropped()
         if self._store.change_filter.is_waiting():
             self._store.follow()
 
-    def _listen(self, is_on: bool) -> None:
+    def _set_listening(self, is_on: bool) -> None:
         """Start or stop reacting to the watcher's signals."""
-        if self._watch is not None and is_on != self._is_listening:
+        if self._watcher is not None and is_on != self._is_listening:
             self._is_listening = is_on
             if is_on:
-                self._loop.add_reader(self._watch.fileno(), self._on_signal, self._watch)
+                self._loop.add_reader(self._watcher.fileno(), self._on_signal, self._watcher)
             else:
-                self._loop.remove_reader(self._watch.fileno())
+                self._loop.remove_reader(self._watcher.fileno())
 
     def _poll_in(self, seconds: float) -> None:
         """Schedule the next poll, in place of any that is already scheduled."""
-        if self._handle is not None:
-            self._handle.cancel()
-        self._asleep, self._handle = False, self._loop.call_later(seconds, self._poll)
+        if self._poll_timer is not None:
+            self._poll_timer.cancel()
+        self._is_asleep, self._poll_timer = False, self._loop.call_later(seconds, self._poll)
 
     def _poll(self) -> None:
         """Deliver new changes, and then go to sleep, poll again, or become inactive."""
-        could_read, store, watch = self._deliver(), self._store, self._watch
+        could_read, store, watch = self._deliver(), self._store, self._watcher
         # This process has not committed since the last poll, so the next signals are not its own.
         if could_read and store.counters.commits == self._commits:
-            self._needless = 0
+            self._irrelevant_signals = 0
         commits = store.counters.commits, store.counters.external_commits
         # It is safe to sleep if every commit is signaled, or if nobody has committed since the last poll.
         is_quiet = could_read and (self._is_exact or commits == (self._commits, self._external_commits))
-        self._handle, (self._commits, self._external_commits) = None, commits
-        is_needed = not self._stopped and store.change_filter.is_interested()
+        self._poll_timer, (self._commits, self._external_commits) = None, commits
+        is_needed = not self._is_stopped and store.change_filter.is_interested()
         # An exact signal stays pending while the changes cannot be read, so listening to it would spin the loop.
-        self._listen(is_needed and (could_read if self._is_exact else self._needless < _MOST_NEEDLESS))
+        self._set_listening(
+            is_needed and (could_read if self._is_exact else self._irrelevant_signals < _MAX_IRRELEVANT_SIGNALS)
+        )
         if is_needed and is_quiet and watch is not None and watch.report_writes(True):
             watch.drain()
-            self._asleep = True
+            self._is_asleep = True
             if store.is_behind():
                 self._on_signal(watch)  # a write came between this poll and `report_writes`
         elif is_needed:
-            self._poll_in(self._pause_s)
+            self._poll_in(self._poll_interval_s)
 
     def _deliver(self) -> bool:
         """Distribute what other processes have committed, and return whether the changes could be read."""
         changes = None
         # Never poll while a batch is being committed: the batch would deliver its older states after this poll's newer
         # ones. A writer that is backing off commits soon, and then reads all these changes at once.
-        if self._writer.is_settled and not self._writer.is_giving_way:
+        if self._writer.is_between_commits and not self._writer.is_backing_off:
             with self._errors.guard("cannot see what other processes commit"):
                 changes = self._store.poll()
         if changes is not None:
             store = self._store
             # Ready runs or changes of watched runs show that the signals are worth reacting to.
             if not self._is_exact and (
-                store.pending_work.ready or store.change_filter.watched_among(set(changes), False)
+                store.work_hints.ready_count or store.change_filter.filter_watched(set(changes), False)
             ):
-                self._needless = 0
+                self._irrelevant_signals = 0
             with self._errors.guard("cannot handle a commit of another process"):
                 self._distribute(changes)
         return changes is not None
 
     def _on_signal(self, watch: WriteWatcher) -> None:
         """Deliver the signaled changes, and fall back to polling if they cannot be read or are irrelevant."""
-        if self._asleep and not self._is_exact:
+        if self._is_asleep and not self._is_exact:
             # This may be a write whose commit is not visible yet and never gets a signal, so resume polling.
             watch.report_writes(False)
             self._poll_in(_POLL_S)
         watch.drain()
         # `_deliver` resets the count if the changes are relevant.
-        self._needless += 1
+        self._irrelevant_signals += 1
         if not self._deliver():
-            self._listen(False)
-            self._poll_in(_SOON_S)
-        elif self._needless >= _MOST_NEEDLESS and not self._is_exact:
-            self._listen(False)
+            self._set_listening(False)
+            self._poll_in(_RETRY_S)
+        elif self._irrelevant_signals >= _MAX_IRRELEVANT_SIGNALS and not self._is_exact:
+            self._set_listening(False)
 
     def stop(self) -> None:
         """Stop the feed for good, and close the watcher."""
-        self._stopped = True
-        for handle in filter(None, (self._handle, self._waking)):
+        self._is_stopped = True
+        for handle in filter(None, (self._poll_timer, self._wake_timer)):
             handle.cancel()
-        if self._watch is not None:
-            self._listen(False)
-            self._watch.close()
-            self._watch = None
+        if self._watcher is not None:
+            self._set_listening(False)
+            self._watcher.close()
+            self._watcher = None

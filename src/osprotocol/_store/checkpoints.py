@@ -83,7 +83,7 @@ def put_checkpoints(
         return
     shared_fields = {**owner._asdict(), "run": run, "epoch": epoch, "event": state.event, "saved_at": saved_at}
     rows = [CheckpointRow(**shared_fields, call_key=key, value=value) for key, value in sorted(value_by_key.items())]
-    transaction.change_many("put_checkpoint", rows)
+    transaction.execute_many("put_checkpoint", rows)
 
 
 def delete_checkpoints(transaction: Transaction, run: int, epoch: int, step_key: str | None) -> None:

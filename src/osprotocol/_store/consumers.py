@@ -16,7 +16,7 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
 from osprotocol.protocol.events import EventType
 
-RETENTION_US: Final = 30 * 86_400 * US_PER_S
+WEBHOOK_RETENTION_US: Final = 30 * 86_400 * US_PER_S
 """How long the unread events of a disabled webhook are kept, and how long an abandoned delivery stays listed."""
 _EVENT_TYPES: Final = frozenset(get_args(EventType)) - {"runs.deleted"}
 """The event types to which a webhook can subscribe."""
@@ -70,10 +70,12 @@ def _subscribed_types(patterns_json: str) -> frozenset[str]:
 
 
 def active_consumers(transaction: Transaction) -> list[Webhook]:
-    """Return the webhooks whose unread events are kept: all but those disabled for `RETENTION_US` or longer."""
+    """Return the webhooks whose unread events are kept: all but those disabled for `WEBHOOK_RETENTION_US` or longer."""
     webhooks = map(Webhook._make, transaction.rows("all_webhooks"))
     return [
-        webhook for webhook in webhooks if webhook.off_at is None or transaction.now - webhook.off_at < RETENTION_US
+        webhook
+        for webhook in webhooks
+        if webhook.off_at is None or transaction.now - webhook.off_at < WEBHOOK_RETENTION_US
     ]
 
 

@@ -27,7 +27,7 @@ _OBSERVE_WORKERS_S = 600.0
 """How long the store keeps observing the workers' heartbeats after a call of `Database.observe_workers`."""
 
 
-async def _no_log(at_least: int) -> int:
+async def _measure_no_log(at_least: int) -> int:
     """Return 0. This is `Database.measure_log` for a database without a log file to measure."""
     return 0
 
@@ -52,7 +52,7 @@ class Database:
     ids: Ids
     subscribe: Callable[[asyncio.Event], Callable[[], None]]
     wake_subscribers: Callable[[], None]
-    measure_log: Callable[[int], Awaitable[int]] = _no_log
+    measure_log: Callable[[int], Awaitable[int]] = _measure_no_log
 
     @property
     def path(self) -> Path | None:

@@ -28,7 +28,7 @@ from osprotocol._store.rows import LogRow
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
 
-KINDS: Final = ("approval", "input")
+DECISION_KINDS: Final = ("approval", "input")
 """The kinds of requests that the code asks people to decide."""
 EarlierPositions: TypeAlias = Callable[[int, str], Sequence[str]]
 """A function that takes a run's key and a position, and returns the positions that the same operation had before
@@ -129,7 +129,7 @@ def requests_in(events: Iterable[Event]) -> dict[str, bool]:
 
 def _is_answered(request: RequestState) -> bool:
     """Return whether a request is an approval or input that the code opened and people have decided."""
-    return request.kind in KINDS and request.status in DECIDED_BY_PEOPLE and request.position is not None
+    return request.kind in DECISION_KINDS and request.status in DECIDED_BY_PEOPLE and request.position is not None
 
 
 def note_unused(transaction: Transaction, key: int, request_id: str) -> None:
@@ -143,7 +143,7 @@ def note_unused(transaction: Transaction, key: int, request_id: str) -> None:
             notice = Notice(is_unused=True).text
             names = ", ".join(response["by"] for response in decode(request.responses))
             text = f"request {request.id} was {request.status} by {names}, but {notice}"
-            transaction.annotate(request, notice)
+            transaction.set_request_message(request, notice)
             transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt))
 
 
@@ -152,11 +152,11 @@ def note_used(transaction: Transaction, request_id: str) -> None:
     for request in map(RequestState._make, transaction.rows("request_by_id", request_id)):
         if parse_notice(request.message).is_unused:
             text, state = f"a retry has used the answer to request {request.id}", transaction.state(request.run)
-            transaction.annotate(request, None)
+            transaction.set_request_message(request, None)
             transaction.log(LogRow(state.key, transaction.now, "info", text, state.attempt))
 
 
-def withdraw(transaction: Transaction, key: int, command: c.Withdraw) -> None:
+def withdraw_request(transaction: Transaction, key: int, command: c.Withdraw) -> None:
     """Withdraw the request at a position. If it is already decided, note that its answer was not used."""
     loaded_requests = [
         candidate for candidate in transaction.state(key).requests if candidate.position == command.position
@@ -169,13 +169,13 @@ def withdraw(transaction: Transaction, key: int, command: c.Withdraw) -> None:
         note_unused(transaction, key, request.id)
 
 
-def note_unread(transaction: Transaction, ended: Sequence[RunState]) -> None:
+def note_unread_answers(transaction: Transaction, ended: Sequence[RunState]) -> None:
     """Call `note_unused` for each answer that the given runs have not read before they ended."""
     transaction.prefetch("requests_of_run", ((state.key,) for state in ended))
-    transaction.for_each(_note_unread, ended)
+    transaction.for_each(_note_unread_answers_of, ended)
 
 
-def _note_unread(transaction: Transaction, state: RunState) -> None:
+def _note_unread_answers_of(transaction: Transaction, state: RunState) -> None:
     with transaction.isolated(f"cannot look for the unused answers of run {state.id}"):
         answered = list(filter(_is_answered, transaction.requests(state.key)))
         is_read_by_id = requests_in(transaction.journal(state.key)) if answered else {}

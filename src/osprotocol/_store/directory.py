@@ -36,12 +36,12 @@ from osprotocol.protocol.http import Away, UserInfo
 Query = Callable[..., list[tuple[Any, ...]]]
 """A function that returns the rows of a named query, given its name and arguments. Both a transaction and a reader can
 supply one."""
-_SHOWN = 40  # how many characters of an unknown name an error shows
+_MAX_SHOWN_CHARACTERS = 40  # how many characters of an unknown name an error shows
 _NO_USERS = Eligibility()
-OTHER_ADDRESSES = "other addresses of "
+OTHER_ADDRESSES_PREFIX = "other addresses of "
 """Followed by a user's identity, the name of the setting that lists the addresses that their account has had or
 claimed."""
-FORMER_ADDRESS = "former address "
+FORMER_ADDRESS_PREFIX = "former address "
 """Followed by an address, the name of the setting with the identity of the user for whom that former address still
 stands. The value is "" if the address only counts for excluding the user."""
 
@@ -62,7 +62,7 @@ def user_of_row(row: tuple[Any, ...]) -> UserInfo:
     )
 
 
-def find(query: Query, name: str) -> tuple[int, UserInfo]:
+def find_user(query: Query, name: str) -> tuple[int, UserInfo]:
     """Return the row's key and the user with a name.
 
     Raises:
@@ -70,11 +70,11 @@ def find(query: Query, name: str) -> tuple[int, UserInfo]:
     """
     rows = query("find_user", identity(name)) if name.isprintable() else []
     if not rows:
-        raise UserNotFoundError(name[:_SHOWN])
+        raise UserNotFoundError(name[:_MAX_SHOWN_CHARACTERS])
     return scalar(rows), user_of_row(rows[0])
 
 
-def user_called(query: Query, name: str) -> UserInfo | None:
+def resolve_user(query: Query, name: str) -> UserInfo | None:
     """Return the user whom a name or an address refers to; None if there is no such user.
 
     A user's name takes precedence over an account's address, and that over a former address. Invisible characters are
@@ -82,7 +82,7 @@ def user_called(query: Query, name: str) -> UserInfo | None:
     """
     plain = name_key(name)
     exact = identity(name) if name.isprintable() else plain
-    candidates = [user_of_row(row) for row in query("users_called", exact, plain, FORMER_ADDRESS + plain)]
+    candidates = [user_of_row(row) for row in query("users_called", exact, plain, FORMER_ADDRESS_PREFIX + plain)]
     return min(
         candidates,
         key=lambda user: (
@@ -94,17 +94,19 @@ def user_called(query: Query, name: str) -> UserInfo | None:
     )
 
 
-def needs_of(person: str, now: int) -> list[tuple[str, tuple[object, ...]]]:
+def eligibility_queries(person: str, now: int) -> list[tuple[str, tuple[object, ...]]]:
     """Return the queries that `eligibility_of` makes for most people, so that `Reader.fetch` can run them together."""
     key = name_key(person)
-    user_query = "users_called", (identity(person), key, FORMER_ADDRESS + key)
-    return [user_query, ("find_setting", (OTHER_ADDRESSES + identity(person),)), ("covered_by", (person, now))]
+    user_query = "users_called", (identity(person), key, FORMER_ADDRESS_PREFIX + key)
+    return [user_query, ("find_setting", (OTHER_ADDRESSES_PREFIX + identity(person),)), ("covered_by", (person, now))]
 
 
 def other_addresses(query: Query, user: UserInfo) -> list[str]:
     """Return the addresses that a user's account has had or claimed. Some may belong to another user by now."""
     return [
-        address for (text,) in query("find_setting", OTHER_ADDRESSES + identity(user.name)) for address in decode(text)
+        address
+        for (text,) in query("find_setting", OTHER_ADDRESSES_PREFIX + identity(user.name))
+        for address in decode(text)
     ]
 
 
@@ -113,11 +115,11 @@ def names_of(query: Query, user: UserInfo) -> list[str]:
 
     These are the user's name, the account's address, and the former addresses that no other user has taken.
     """
-    former = [address for address in other_addresses(query, user) if user_called(query, address) == user]
+    former = [address for address in other_addresses(query, user) if resolve_user(query, address) == user]
     return [name for name in (user.name, user.account, *former) if name]
 
 
-def why_unable(user: UserInfo, workflow: str | None = None) -> str | None:
+def why_cannot_answer(user: UserInfo, workflow: str | None = None) -> str | None:
     """Return why a user cannot answer approvals and inputs, such as "is disabled"; None if the user can.
 
     If `workflow` is given, a user who is limited to other workflows cannot answer either.
@@ -135,7 +137,7 @@ def check_can_answer(user: UserInfo, option: str, workflow: str | None = None) -
     Raises:
         InvalidOptionError: the user is disabled, not an approver, or limited to other workflows.
     """
-    problem = why_unable(user, workflow)
+    problem = why_cannot_answer(user, workflow)
     if problem is not None:
         raise InvalidOptionError(option, f"{user.name} {problem}")
 
@@ -165,13 +167,13 @@ def eligibility_of(
     """
     request_list = list(requests)
     rules = list(_readable_rules(request_list))
-    user_by_name = {name: user_called(query, name) for name in dict.fromkeys((person, *others))}
+    user_by_name = {name: resolve_user(query, name) for name in dict.fromkeys((person, *others))}
     # Each user's addresses are looked up several times below.
     query = cache(query) if any(user_by_name.values()) else query
-    base = _eligibility_among(query, user_by_name, workflow)
+    base = _eligibility_of_users(query, user_by_name, workflow)
     user, key = user_by_name[person], base.key
     people_keys = set(map(key, user_by_name))
-    starters = base.meant_by({starter for rule in rules for starter in rule.starters}) if strict else set[str]()
+    starters = base.keys_meant_by({starter for rule in rules for starter in rule.starters}) if strict else set[str]()
     no_self_approval = frozenset(
         starter_key for starter_key in people_keys & starters if _has_other_approver(query, starter_key, workflow)
     )
@@ -180,15 +182,17 @@ def eligibility_of(
         # The person may answer on behalf of others, so the facts about those people are needed too.
         delegators = [handed.by for rule in rules for handed in rule.handed if key(handed.to) in people_keys]
         absent = [] if user is None else [name for (name,) in query("covered_by", user.name, now)]
-        user_by_name |= {name: user_called(query, name) for name in {*delegators, *absent} - user_by_name.keys()}
-    return _eligibility_among(query, user_by_name, workflow)._replace(
+        user_by_name |= {name: resolve_user(query, name) for name in {*delegators, *absent} - user_by_name.keys()}
+    return _eligibility_of_users(query, user_by_name, workflow)._replace(
         deputy_for=frozenset(map(name_key, absent)),
         no_self_approval=no_self_approval,
         is_at_user=user is not None and is_group(user.name),
     )
 
 
-def _eligibility_among(query: Query, user_by_name: Mapping[str, UserInfo | None], workflow: str | None) -> Eligibility:
+def _eligibility_of_users(
+    query: Query, user_by_name: Mapping[str, UserInfo | None], workflow: str | None
+) -> Eligibility:
     """Return an `Eligibility` with the groups, addresses and restrictions of the given users.
 
     A name without a user contributes nothing.
@@ -206,7 +210,7 @@ def _eligibility_among(query: Query, user_by_name: Mapping[str, UserInfo | None]
     denial_by_key |= {name: DenialReason.DISABLED for name, user in user_by_key.items() if user.disabled}
     return Eligibility(
         memberships=frozenset((name, group_key(group)) for name, user in user_by_key.items() for group in user.groups),
-        disabled=frozenset(name for name, user in user_by_key.items() if why_unable(user, workflow)),
+        disabled=frozenset(name for name, user in user_by_key.items() if why_cannot_answer(user, workflow)),
         aliases=frozenset((address, name) for address, name in key_by_address.items() if address not in user_by_key),
         other_addresses=frozenset(
             (address, name) for name, user in user_by_key.items() for address in other_addresses(query, user)

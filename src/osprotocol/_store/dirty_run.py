@@ -17,14 +17,14 @@ class DirtyRun:
         before: the state before the transaction's first change; None if the transaction has created the run.
         events: the events that the transaction appends to the run's journal.
         is_new: the run's row must be inserted.
-        is_rewritten: the run's row has changed. False if only events were appended, as for most records of steps.
+        has_changed_row: the run's row has changed. False if only events were appended, as for most records of steps.
     """
 
-    __slots__ = ("before", "events", "is_new", "is_rewritten", "state")
+    __slots__ = ("before", "events", "has_changed_row", "is_new", "state")
 
     def __init__(self, state: RunState, before: RunState | None, is_new: bool) -> None:
         self.state = state
         self.before = before
         self.events: list[Event] = []
         self.is_new = is_new
-        self.is_rewritten = False
+        self.has_changed_row = False

@@ -36,7 +36,7 @@ def not_checked(check: str, reason: object) -> Finding:
     return Finding(check, "bad", f"not checked: {reason}")
 
 
-def examine_values(rows: Callable[..., list[tuple[Any, ...]]]) -> Finding:
+def check_large_values(rows: Callable[..., list[tuple[Any, ...]]]) -> Finding:
     """Verify the digest of every large value, and return the finding. Only one part is in memory at a time.
 
     `rows` returns the rows of a named query, given its name and arguments.

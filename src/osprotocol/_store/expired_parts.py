@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS
-from osprotocol._store.kept_parts import NUMBERS, Segment, live_segment, text_of
+from osprotocol._store.kept_parts import NUMBERS_PER_CLAIM, Segment, live_segment, text_of
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
 
@@ -53,17 +53,17 @@ class Leftover(NamedTuple):
 
 def find_leftovers(transaction: Transaction) -> list[Leftover]:
     """Return the leftovers of all runs."""
-    return [Leftover._make(row) for row in transaction.rows("leftover_parts", NUMBERS)]
+    return [Leftover._make(row) for row in transaction.rows("leftover_parts", NUMBERS_PER_CLAIM)]
 
 
 def delete_overdue(transaction: Transaction) -> None:
     """Delete the leftovers of each run that has not changed for as long as parts outlast their step."""
     cutoff_at = transaction.now - limits.ENDED_PARTS_MS * US_PER_MS
     overdue = [leftover for leftover in find_leftovers(transaction) if leftover.updated_at <= cutoff_at]
-    delete(transaction, [Deletion(leftover.run, None, leftover.last) for leftover in overdue])
+    delete_parts(transaction, [Deletion(leftover.run, None, leftover.last) for leftover in overdue])
 
 
-def delete(transaction: Transaction, deletions: Sequence[Deletion]) -> None:
+def delete_parts(transaction: Transaction, deletions: Sequence[Deletion]) -> None:
     """Replace parts with their markers. It is safe for several workers to do this for the same parts."""
     if not deletions:
         return

@@ -13,12 +13,12 @@ _forks = 0
 """How many forks lie between the process that imported this module and the current one."""
 
 
-def _forked() -> None:
+def _count_fork() -> None:
     global _forks
     _forks += 1
 
 
-after_any_fork(_forked)
+after_any_fork(_count_fork)
 """Counting forks saves each check a system call for the process id."""
 
 
@@ -31,7 +31,7 @@ class ForkGuard:
         self._forks = _forks
 
     @property
-    def is_here(self) -> bool:
+    def is_same_process(self) -> bool:
         """Whether the current process is the one that created the guard."""
         return self._forks == _forks
 

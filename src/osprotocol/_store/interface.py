@@ -17,7 +17,7 @@ from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._store.counters import StoreCounters
 from osprotocol._store.owned_runs import OwnedRuns
-from osprotocol._store.pending_work import PendingWork
+from osprotocol._store.pending_work import WorkHints
 from osprotocol._store.queries import Dialect
 from osprotocol._store.reader import Reader as Reader
 from osprotocol._store.transaction import Change, Operation, Transaction
@@ -33,19 +33,19 @@ class CommitBatch:
         operations: the operations, each with its `result` or `error`.
         changes: what the commit changed, by run key.
         claimed: the runs that this process's worker claimed, each with the events that the claim read.
-        doubtful: the runs that a failed commit tried to claim. The claims may be stored all the same, so the worker
-            must release them.
+        claims_in_doubt: the runs that a failed commit tried to claim. The claims may be stored all the same, so the
+            worker must release them.
         external_changes: earlier changes by other processes that the store noticed while it committed. They must be
             delivered before `changes`.
     """
 
-    __slots__ = ("changes", "claimed", "doubtful", "external_changes", "operations")
+    __slots__ = ("changes", "claimed", "claims_in_doubt", "external_changes", "operations")
 
     def __init__(self, operations: list[Operation]) -> None:
         self.operations = operations
         self.changes: dict[int, Change] = {}
         self.claimed: list[tuple[RunState, list[Event]]] = []
-        self.doubtful: list[RunState] = []
+        self.claims_in_doubt: list[RunState] = []
         self.external_changes: dict[int, Change] = {}
 
     def complete(self, transaction: Transaction, store: Store) -> None:
@@ -54,7 +54,7 @@ class CommitBatch:
         self.changes, self.claimed = transaction.committed(), transaction.claimed_runs()
         store.owned.apply_commit(self.changes)
         if transaction.step_limit_due_at is not None:
-            store.pending_work.add_timer(transaction.step_limit_due_at)
+            store.work_hints.add_timer(transaction.step_limit_due_at)
 
     def fail(self, transaction: Transaction | None, failure: OSProtocolError, cause: Exception) -> OSProtocolError:
         """Set `failure` as the error of every operation, and return it. The transaction's claims are now in doubt.
@@ -65,7 +65,7 @@ class CommitBatch:
             cause: the exception that was caught, which may be `failure` itself.
         """
         failure.__cause__ = cause if failure is not cause else failure.__cause__
-        self.doubtful = [] if transaction is None else [state for state, _ in transaction.claimed]
+        self.claims_in_doubt = [] if transaction is None else [state for state, _ in transaction.claimed]
         for operation in self.operations:
             operation.error = failure
         return failure
@@ -76,10 +76,10 @@ class CommitBatch:
         The store splits a half again if that fails too. A batch of one operation is left as it is.
         """
         if middle := len(self.operations) // 2:
-            self.add(store.commit(self.operations[:middle]))
-            self.add(store.commit(self.operations[middle:]))
+            self.merge(store.commit(self.operations[:middle]))
+            self.merge(store.commit(self.operations[middle:]))
 
-    def add(self, later: CommitBatch) -> None:
+    def merge(self, later: CommitBatch) -> None:
         """Merge in the batch that was committed right after this one, so that both are reported together."""
         # The later batch's external changes come after this batch's own, so they cannot join `external_changes`.
         for changes in (later.external_changes, later.changes):
@@ -90,7 +90,9 @@ class CommitBatch:
             merge_changes(self.changes, changes)
         # If the later batch could claim a run, the earlier claim on that run did not commit.
         claimed_keys = {state.key for state, _ in later.claimed}
-        self.doubtful = [state for state in self.doubtful if state.key not in claimed_keys] + later.doubtful
+        self.claims_in_doubt = [
+            state for state in self.claims_in_doubt if state.key not in claimed_keys
+        ] + later.claims_in_doubt
         self.claimed += later.claimed
 
 
@@ -167,7 +169,7 @@ class ChangeFilter:
         """
         return None
 
-    def watched_among(self, runs: set[int], is_served: bool = True) -> set[int]:
+    def filter_watched(self, runs: set[int], is_served: bool = True) -> set[int]:
         """Return the subset of the run keys `runs` whose changes matter to this process.
 
         `is_served` says that the runs may belong to workflows whose declared callbacks this process calls.
@@ -190,7 +192,7 @@ class Store(Protocol):
     """One process's access to the database: everything that the engine needs of SQLite or PostgreSQL.
 
     A store commits batches of operations, opens readers, and follows the commits of other processes. What it has
-    learned from commits is in four parts: `owned`, `pending_work`, `worker_status_check` and `counters`. Anyone may
+    learned from commits is in four parts: `owned`, `work_hints`, `worker_status_check` and `counters`. Anyone may
     read a part's attributes, and only the part assigns them. Each part's class says who calls it, and what resets it.
 
     Attributes:
@@ -209,7 +211,7 @@ class Store(Protocol):
         """The key of this process's worker, and the cached states of the runs that the worker owns."""
 
     @property
-    def pending_work(self) -> PendingWork:
+    def work_hints(self) -> WorkHints:
         """The ready runs and timers that the store has noticed, and that the worker has yet to take."""
 
     @property

@@ -17,10 +17,10 @@ from osprotocol._foundation import limits
 from osprotocol._store.transaction import Grouped, Transaction
 from osprotocol._values.json import decode, encode
 
-NUMBERS: Final = 10**9
+NUMBERS_PER_CLAIM: Final = 10**9
 """How many part numbers each claim has. A claim's parts are numbered from this times its epoch, so that a later
 worker's parts sort later."""
-ROW_BYTES: Final = 32_768
+MAX_ROW_BYTES: Final = 32_768
 """Compaction merges rows up to this size."""
 
 
@@ -117,14 +117,14 @@ def _compact(transaction: Transaction, key: int) -> None:
     """
     rows = transaction.rows("kept_sizes", key)
     # Begin as if a group were full, so that the first row to keep starts a new one.
-    excess_bytes, group_bytes = sum(size for _, size in rows) - limits.KEPT_STREAM_BYTES, ROW_BYTES
+    excess_bytes, group_bytes = sum(size for _, size in rows) - limits.KEPT_STREAM_BYTES, MAX_ROW_BYTES
     dropped: list[int] = []
     groups: list[list[int]] = []
     for number, size in rows:
         if excess_bytes > 0:
             dropped.append(number)
             excess_bytes -= size
-        elif group_bytes + size > ROW_BYTES:
+        elif group_bytes + size > MAX_ROW_BYTES:
             groups.append([number])
             group_bytes = size
         else:

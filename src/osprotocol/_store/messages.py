@@ -4,7 +4,7 @@ A message has a *topic*, which is its name and its key, and a *number*, which is
 request of a run for a topic. Either may come first: a new message goes to the open waits, and a new wait gets the
 oldest stored message that its run can receive and has not *consumed* (table ``taken``). Both lock the topic, so they
 cannot miss each other. A *shared* message is for any run that waits for its key. A message for one run has that run's
-`RunState.root_of_keys` as its key.
+`RunState.key_root_id` as its key.
 
 A *call* is a message to one run whose sender waits for an answer, which is stored in the message's row. A *repetition*
 is a message with the same topic and id as an earlier one, and is ignored.
@@ -26,20 +26,20 @@ from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._store import decisions, successors
-from osprotocol._store.message_scope import Scope, scope_of
+from osprotocol._store.message_scope import MessageScope, scope_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import Reader
 from osprotocol._store.rows import LogRow
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, digest, encode
-from osprotocol._values.large import expanded, needs_loading
+from osprotocol._values.large import expand_placeholder, needs_loading
 from osprotocol.engine import Acting, Message
 from osprotocol.errors import InvalidAnswerError, InvalidTransitionError
 from osprotocol.protocol.run import RunStatus
 
-_NAMES_LOGGED = 10
+_MAX_LOGGED_NAMES = 10
 """How many names of unread messages the warning in a run's log lists."""
-_EVENTS_BACK = 200
+_MAX_ARRIVAL_EVENTS = 200
 """How many of a run's last events are searched for the one that a stored message arrived after. That order matters only
 between equal instants."""
 
@@ -49,31 +49,33 @@ def send(transaction: Transaction, message: Message, by: str, actor: Acting | No
 
     A repetition changes nothing, and returns 0.
     """
-    transaction.check_reply(actor)
+    transaction.check_reply_key(actor)
     if message.id is not None:
-        transaction.expect("sent_message", *_ids_of(message), topic_of(message.name, message.key), ALL_ROWS)
+        transaction.expect_read(
+            "sent_message", *_sent_as_values(message), topic_of(message.name, message.key), ALL_ROWS
+        )
     number = _lock_and_number(transaction, topic_of(message.name, message.key))
-    return 0 if _was_sent(transaction, message) else _post(transaction, number, message, by, actor)
+    return 0 if _was_sent(transaction, message) else _store_and_deliver(transaction, number, message, by, actor)
 
 
 def _lock_and_number(transaction: Transaction, topic: str) -> int:
     """Lock a topic, and return the number for a new message on it."""
     transaction.lock(topic)
     # These reads follow soon, so let them share the round trip for the number.
-    transaction.expect("waits_for", topic)
-    transaction.expect("oldest_message")
+    transaction.expect_read("waits_for", topic)
+    transaction.expect_read("oldest_message")
     return transaction.next_message_key()
 
 
-def _post(transaction: Transaction, number: int, message: Message, by: str, actor: Acting | None) -> int:
+def _store_and_deliver(transaction: Transaction, number: int, message: Message, by: str, actor: Acting | None) -> int:
     """Store and deliver a new message, and return how many runs received it. Its topic must be locked."""
     topic, now = topic_of(message.name, message.key), transaction.now
-    ids = (None, None) if message.id is None else _ids_of(message)
+    ids = (None, None) if message.id is None else _sent_as_values(message)
     transaction.execute("add_message", number, *ids, topic, message.value, by, now, int(message.is_shared))
     transaction.use_value(-number, message.value)
     detail = {"name": message.name, "key": message.key}
     transaction.audit("message.send", actor, None, detail, by=by)
-    transaction.keep()  # if one delivery fails, the message stays for the others
+    transaction.keep_staged()  # if one delivery fails, the message stays for the others
     # A run receives a message only once, even if several of its branches wait for the topic.
     oldest_wait_by_run = {
         request.run: request for request in reversed(transaction.waits_for(topic)) if not _has_expired(request, now)
@@ -97,7 +99,7 @@ class _Topic(NamedTuple):
         return cls._make(decode(text))
 
 
-def _ids_of(message: Message) -> tuple[str, str]:
+def _sent_as_values(message: Message) -> tuple[str, str]:
     """Return the two values that the unique column ``sent_as`` can have for a message with an id.
 
     Earlier releases write the first value, and recognize a repetition by it. It lacks the message's key, so the second
@@ -110,7 +112,7 @@ def _was_sent(transaction: Transaction, message: Message, until: int = ALL_ROWS)
     """Return whether a message with the same topic and id was stored before the journal id `until`."""
     if message.id is None:
         return False
-    return bool(transaction.rows("sent_message", *_ids_of(message), topic_of(message.name, message.key), until))
+    return bool(transaction.rows("sent_message", *_sent_as_values(message), topic_of(message.name, message.key), until))
 
 
 def send_to(transaction: Transaction, key: int, message: Message, by: str, actor: Acting | None) -> int:
@@ -121,7 +123,7 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, actor
         InvalidAnswerError: the run waits for a message of that name, and the value does not match its schema.
     """
     state = transaction.state(key)
-    message = message._replace(key=state.root_of_keys, is_shared=False)
+    message = message._replace(key=state.key_root_id, is_shared=False)
     if state.is_final:
         if _is_repetition(transaction, state, message):
             return 0  # not an error, because the original message may be what ended the run
@@ -129,14 +131,14 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, actor
         successors.add_note(error, successors.note_on_successor(transaction.rows, state))
         raise error
     waiting = [wait for wait in state.requests if wait.is_open and wait.topic == topic_of(message.name, message.key)]
-    problems_per_wait = [_problems(wait, message.value) for wait in waiting]
+    problems_per_wait = [_schema_problems(wait, message.value) for wait in waiting]
     if problems_per_wait and all(problems_per_wait):
         raise InvalidAnswerError(state.id, waiting[0].id, problems_per_wait[0])
     # `send` checks only the run's own key, but a fork also inherits the messages of its source.
     if state.origin is not None and _is_repetition(transaction, state, message):
         return 0
     received = send(transaction, message, by, actor)
-    if not received and (format := format_of(expanded(message.value))) > state.format:
+    if not received and (format := format_of(expand_placeholder(message.value))) > state.format:
         # The message stays stored. Keep older workers from the run, since they would pick it up without knowing its
         # format.
         transaction.apply(key, c.RequireFormat(None, format))
@@ -154,9 +156,9 @@ def send_call(
     """
     call = _addressed(call, state)
     topic = topic_of(call.name, call.key)
-    transaction.expect("sent_call", *_ids_of(call), topic)
+    transaction.expect_read("sent_call", *_sent_as_values(call), topic)
     new_number = _lock_and_number(transaction, topic)
-    for number, _, journal_id in transaction.rows("sent_call", *_ids_of(call), topic):
+    for number, _, journal_id in transaction.rows("sent_call", *_sent_as_values(call), topic):
         if journal_id >= 0:
             return number, False
         # This call was erased, but release 0.3.0 kept its id when it deleted an earlier run with the same run id. Free
@@ -164,25 +166,25 @@ def send_call(
         transaction.execute("withdraw_message", number)
     if state.is_final:
         return None, False
-    _post(transaction, new_number, call, by, actor)
+    _store_and_deliver(transaction, new_number, call, by, actor)
     return new_number, True
 
 
 def _addressed(call: Message, state: RunState) -> Message:
     """Return a call with the name and key under which it is stored for a run."""
-    return call._replace(name=call.name + calls.SUFFIX, key=state.root_of_keys, is_shared=False)
+    return call._replace(name=call.name + calls.SUFFIX, key=state.key_root_id, is_shared=False)
 
 
 def find_call(reader: Reader, state: RunState, call: Message) -> tuple[int | None, str | None]:
     """Return the number of a call and the JSON of its answer. Each is None if it is not stored."""
     call = _addressed(call, state)
-    rows = reader.query("sent_call", *_ids_of(call), topic_of(call.name, call.key))
+    rows = reader.query("sent_call", *_sent_as_values(call), topic_of(call.name, call.key))
     return next(((number, answer) for number, answer, _ in rows), (None, None))
 
 
 def answer_call(transaction: Transaction, key: int, name: str, number: int, answer: str) -> None:
     """Store the answer to a call, unless it already has one. A fork cannot answer a call to its source."""
-    topic = topic_of(name + calls.SUFFIX, transaction.state(key).root_of_keys)
+    topic = topic_of(name + calls.SUFFIX, transaction.state(key).key_root_id)
     transaction.execute("answer_message", number, topic, answer)
     transaction.use_value(-number, answer)
 
@@ -193,12 +195,12 @@ def withdraw_call(transaction: Transaction, key: int, name: str, number: int) ->
     It is not possible once the run, or one of its originals, retries or forks, has received the call.
     """
     state = transaction.state(key)
-    transaction.lock(topic_of(name + calls.SUFFIX, state.root_of_keys))
+    transaction.lock(topic_of(name + calls.SUFFIX, state.key_root_id))
     runs = {key, *transaction.keys("runs_from_or_of_seed", state.seed)}
     if any(_has_received(transaction, run, number) for run in runs):
         return False
     transaction.execute("withdraw_message", number)
-    transaction.release_holders([-number])
+    transaction.release_values_of([-number])
     if not state.is_final:
         note = calls.answer_text(number, "withdrawn")
         # Record the withdrawal as an event, because another caller may be waiting for a call with the same id.
@@ -208,7 +210,7 @@ def withdraw_call(transaction: Transaction, key: int, name: str, number: int) ->
 
 def _has_received(transaction: Transaction, key: int, number: int) -> bool:
     """Return whether a run has consumed a call, or did so in a failed attempt, which may have acted on it."""
-    transaction.expect("messages_read_since", key, number)
+    transaction.expect_read("messages_read_since", key, number)
     if transaction.rows("find_taken", key, number):
         return True
     # A retry puts back the messages of the waits that it repeats. Then only the journal shows that they were read.
@@ -220,7 +222,7 @@ def _is_repetition(transaction: Transaction, state: RunState, message: Message) 
     """Return whether a message with this id was sent to a run, or to one whose messages it inherits."""
     if message.id is None:
         return False
-    sources = ((state.root_of_keys, ALL_ROWS), *scope_of(transaction, state).inherited)
+    sources = ((state.key_root_id, ALL_ROWS), *scope_of(transaction, state).inherited)
     return any(_was_sent(transaction, message._replace(key=source), until) for source, until in sources)
 
 
@@ -240,7 +242,7 @@ def wait_for(transaction: Transaction, key: int, command: c.OpenRequest, after: 
     assert command.topic is not None
     transaction.lock(command.topic)
     request: RequestState = transaction.apply(key, command).reply
-    transaction.keep()
+    transaction.keep_staged()
     # A retry that repeats this wait must get the message that it consumed at this position again.
     has_put_back = not is_first and bool(_put_back(transaction, key, request.position))
     _deliver_next(transaction, transaction.state(key), request, 0 if has_put_back else after)
@@ -264,7 +266,7 @@ def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> boo
         Whether there was such a message.
     """
     transaction.apply(key, command)
-    transaction.keep()
+    transaction.keep_staged()
     if not (names := _put_back(transaction, key, command.position)):
         return False
     for other in transaction.state(key).requests:  # another open wait of the run may match that message
@@ -274,14 +276,14 @@ def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> boo
     return True
 
 
-def skip_invalid(transaction: Transaction, key: int, request: RequestState, command: c.RefuseAnswer) -> None:
+def skip_invalid(transaction: Transaction, key: int, request: RequestState, command: c.RejectAnswer) -> None:
     """Skip a delivered message that the code cannot use, reopen the wait, and deliver the next message, if any."""
     assert request.topic is not None
     transaction.lock(request.topic)
     transaction.apply(key, command)
-    transaction.keep()
+    transaction.keep_staged()
     for message in transaction.keys("taken_at", key, request.position):
-        _log_skipped(transaction, request, message, command.message)
+        _skip_message(transaction, request, message, command.message)
     state = transaction.state(key, request.id)
     _deliver_next(transaction, state, next(reopened for reopened in state.requests if reopened.id == request.id))
 
@@ -303,14 +305,14 @@ def inherit_consumed(transaction: Transaction, source: int, key: int, kept: set[
         for message, position in transaction.rows("taken_by", source)
         if position is None or position in kept or position in reusable
     ]
-    transaction.change_many("take_message", taken)
+    transaction.execute_many("take_message", taken)
 
 
 def log_unread(transaction: Transaction) -> None:
     """Add a warning to the log of each run that ends in this transaction with unread messages or answers."""
     ended_by_key = {
         dirty.state.key: dirty.state
-        for dirty in transaction.altered
+        for dirty in transaction.dirty_runs
         if dirty.state.ended_at is not None and dirty.before is not None and dirty.before.ended_at is None
     }
     if not ended_by_key:
@@ -323,38 +325,38 @@ def log_unread(transaction: Transaction) -> None:
         if state.attempt and (state.status is not RunStatus.COMPLETED or state.attempt > 1 or state.chapter > 1):
             cut_short.append(state)
     if cut_short:
-        decisions.note_unread(transaction, cut_short)
+        decisions.note_unread_answers(transaction, cut_short)
     if keys := transaction.rare_keys("runs_with_messages", encode(list(ended_by_key))):
         transaction.for_each(_log_unread, [ended_by_key[key] for key in keys])
 
 
 def _log_unread(transaction: Transaction, state: RunState) -> None:
     with transaction.isolated(f"cannot count the unread messages of run {state.id}"):
-        if unread := _unread(transaction, state):
-            names = ", ".join(f"{count} {name!r}" for name, count in unread.most_common(_NAMES_LOGGED))
-            text = f"ended with unread messages: {names}{', and more' if len(unread) > _NAMES_LOGGED else ''}"
+        if unread := _count_unread(transaction, state):
+            names = ", ".join(f"{count} {name!r}" for name, count in unread.most_common(_MAX_LOGGED_NAMES))
+            text = f"ended with unread messages: {names}{', and more' if len(unread) > _MAX_LOGGED_NAMES else ''}"
             transaction.log(LogRow(state.key, transaction.now, "warning", text, state.attempt))
 
 
 def has_unread(transaction: Transaction, state: RunState) -> bool:
     """Return whether a run has an unread message of any name, sent to the run or to a key that it has waited for."""
-    return any(transaction.rows("count_unread", *arguments) for arguments, _ in _to_count(transaction, state))
+    return any(transaction.rows("count_unread", *arguments) for arguments, _ in _unread_queries(transaction, state))
 
 
-def _unread(transaction: Transaction, state: RunState) -> Counter[str]:
+def _count_unread(transaction: Transaction, state: RunState) -> Counter[str]:
     """Count a run's unread messages by name: all that were sent to the run, and others on topics that it waited for."""
     unread = Counter[str]()
-    for arguments, topics in _to_count(transaction, state):
+    for arguments, topics in _unread_queries(transaction, state):
         for topic, count in transaction.rows("count_unread", *arguments):
             if topics is None or topic in topics:
                 unread[_Topic.parse(topic).name] += count
     return unread
 
 
-def _to_count(transaction: Transaction, state: RunState) -> Iterator[tuple[tuple[object, ...], set[str] | None]]:
+def _unread_queries(transaction: Transaction, state: RunState) -> Iterator[tuple[tuple[object, ...], set[str] | None]]:
     """Yield the arguments of each ``count_unread`` query for a run, with the topics that count; None if all do."""
-    transaction.expect("topics_of_run", state.key)
-    scope, own_key = scope_of(transaction, state), state.root_of_keys
+    transaction.expect_read("topics_of_run", state.key)
+    scope, own_key = scope_of(transaction, state), state.key_root_id
     awaited_topics = {topic for (topic,) in transaction.rows("topics_of_run", state.key)}
     for awaited_key in {own_key, *(_Topic.parse(topic).key for topic in awaited_topics)}:
         for key, until in scope.keys(state, awaited_key):
@@ -369,14 +371,16 @@ def _deliver_next(transaction: Transaction, state: RunState, request: RequestSta
     """Deliver to a wait the oldest valid message that its run has not consumed, of those numbered above `after`."""
     name, awaited_key = decode(request.topic)
     # Messages after one that the run has consumed are in its scope, so only a retry or fork needs to read the scope.
-    scope = Scope(0) if after and state.origin is None else scope_of(transaction, state)
+    scope = MessageScope(0) if after and state.origin is None else scope_of(transaction, state)
     for key, until in scope.keys(state, awaited_key):
         search_bounds = topic_of(name, key), scope.since, until
-        while rows := transaction.rows("next_message", *search_bounds, state.key, state.event - _EVENTS_BACK, after):
+        while rows := transaction.rows(
+            "next_message", *search_bounds, state.key, state.event - _MAX_ARRIVAL_EVENTS, after
+        ):
             message, value, by, at, preceding_event = rows[0]
             arrival = c.Arrival(at, after_event=preceding_event or 0)
             # An invalid message is marked as consumed, and the search continues. Any other failure ends the search.
-            if _deliver(transaction, request, message, value, by, arrival) or not _problems(request, value):
+            if _deliver(transaction, request, message, value, by, arrival) or not _schema_problems(request, value):
                 return
 
 
@@ -397,9 +401,9 @@ def _deliver(
 
     An invalid message is skipped and logged. `sent` is given for a message that arrived before the wait began.
     """
-    problems = _problems(request, value)
+    problems = _schema_problems(request, value)
     if problems:
-        _log_skipped(transaction, request, message, "; ".join(f"{path}: {problem}" for path, problem in problems))
+        _skip_message(transaction, request, message, "; ".join(f"{path}: {problem}" for path, problem in problems))
         return False
     deliver = c.Deliver(request.id, by, value, message, sent)
     if _has_expired(request, transaction.now) or not transaction.try_apply(request.run, deliver):
@@ -408,23 +412,23 @@ def _deliver(
     return True
 
 
-def _problems(request: RequestState, value: str) -> tuple[tuple[str, str], ...]:
+def _schema_problems(request: RequestState, value: str) -> tuple[tuple[str, str], ...]:
     """Return the (path, problem) pairs by which a message's value violates a wait's schema; empty if it is valid.
 
     A large value that is not in memory passes here, and the workflow's code validates it.
     """
     if needs_loading(value):
         return ()
-    return problems_in(decode(expanded(value)), decode(request.schema), Strictness.TYPE)
+    return problems_in(decode(expand_placeholder(value)), decode(request.schema), Strictness.TYPE)
 
 
-def _log_skipped(transaction: Transaction, request: RequestState, message: int, problem: str) -> None:
+def _skip_message(transaction: Transaction, request: RequestState, message: int, problem: str) -> None:
     """Mark an invalid message as consumed, and report why: to the caller for a call, and otherwise in the run's log."""
     transaction.execute("take_message", request.run, message, None)
     if (name := request.prompt.removesuffix(calls.SUFFIX)) != request.prompt:
         answer = calls.answer_text(message, "invalid", encode(problem))
         transaction.apply(request.run, c.Note(calls.ANSWERED, answer, name=name))
-        transaction.keep()
+        transaction.keep_staged()
         answer_call(transaction, request.run, name, message, answer)
         return
     text = f"skipped a message {request.prompt!r} because its value is not valid: {problem}"

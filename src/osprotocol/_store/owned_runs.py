@@ -45,7 +45,7 @@ class OwnedRuns:
     def __iter__(self) -> Iterator[int]:
         return iter(self._state_by_key)
 
-    def among(self, keys: set[int]) -> set[int]:
+    def filter_cached(self, keys: set[int]) -> set[int]:
         """Return the subset of `keys` whose runs are cached."""
         return keys & self._state_by_key.keys()
 

@@ -20,7 +20,7 @@ from osprotocol._values.json import decode, digest, encode
 from osprotocol.engine import Acting
 from osprotocol.protocol._pauses import PauseKind
 
-CONFIRMED = " pauses"
+CONFIRMED_PAUSES_KEY = " pauses"
 """The key under which a worker reports the `Pauses.version` that it obeys, in the JSON object of its column
 ``accepts``. The other keys there are names of workflows, and the leading space keeps this one apart. Older releases
 read it too."""
@@ -60,7 +60,7 @@ class Pauses(dict[tuple[PauseKind, str], Pause]):
         """A digest that identifies this set of pauses; None if nothing is paused."""
         return digest(self.text.encode()) if self and self.text else None
 
-    def holding(self, workflow: str, queue: str) -> Pause | None:
+    def find_pause(self, workflow: str, queue: str) -> Pause | None:
         """Return the pause of a workflow, or else that of a queue; None if neither is paused."""
         return self.get(("workflow", workflow)) or self.get(("queue", queue))
 
@@ -85,7 +85,7 @@ class Pauses(dict[tuple[PauseKind, str], Pause]):
                 or RunLabels.parse_or_empty(candidate.labels).declared_queue
                 or DEFAULT_QUEUE
             )
-            if pause := self.holding(candidate.workflow, queue):
+            if pause := self.find_pause(candidate.workflow, queue):
                 return PausedRun(candidate, pause)
         return None
 
@@ -108,7 +108,7 @@ def store_pause(
     `by` is the name that is stored with the pause. `actor` is the person for whom a server acts, if any.
     """
     transaction.lock("pauses")
-    transaction.check_reply(actor)
+    transaction.check_reply_key(actor)
     pauses = Pauses(scalar(transaction.rows("pauses")))
     if ((kind, name) in pauses) == paused:
         return False

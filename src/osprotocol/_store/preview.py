@@ -1,4 +1,4 @@
-"""`Preview`: a read-only transaction that shows whether an action would be accepted.
+"""`PreviewTransaction`: a read-only transaction that shows whether an action would be accepted.
 
 The console offers a button, such as Retry, only if the action would succeed. The rules of actions are written against a
 `Transaction`, so a preview runs the same rules on a reader's snapshot and stores nothing. A budget bounds the reads,
@@ -17,7 +17,7 @@ from osprotocol._store.rows import RUN_KEY, run_of_row
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Transaction
 
 
-class Budget(NamedTuple):
+class ReadBudget(NamedTuple):
     """How much one preview may read.
 
     Attributes:
@@ -30,19 +30,19 @@ class Budget(NamedTuple):
 
 
 class OverBudgetError(Exception):
-    """The preview would have to read more than its `Budget` allows, so the answer is unknown."""
+    """The preview would have to read more than its `ReadBudget` allows, so the answer is unknown."""
 
 
-class Preview(Transaction):
+class PreviewTransaction(Transaction):
     """A transaction that reads from a snapshot, without waiting for the writer, and discards every decision.
 
     Each command is therefore decided on the stored state, and does not see earlier commands. Any read may raise
     `OverBudgetError`, and any SQL write raises `AssertionError`.
     """
 
-    is_dry = True
+    is_dry_run = True
 
-    def __init__(self, reader: Reader, now: int, budget: Budget) -> None:
+    def __init__(self, reader: Reader, now: int, budget: ReadBudget) -> None:
         super().__init__({}, now)
         self._reader = reader
         self._queries_left = budget.queries
@@ -52,14 +52,14 @@ class Preview(Transaction):
     @property
     def runs_read(self) -> Iterable[RunState]:
         """The states of the runs that the preview has loaded so far."""
-        return self._loaded.values()
+        return self._loaded_by_key.values()
 
-    def assume(self, state: RunState) -> RunState:
+    def use_state(self, state: RunState) -> RunState:
         """Use a state that the caller has already read, instead of loading it again, and return that state.
 
         `journal` must not be called for that run afterward.
         """
-        self._loaded[state.key] = state
+        self._loaded_by_key[state.key] = state
         return state
 
     def _find(self, query: str, *arguments: str) -> RunState | None:
@@ -67,20 +67,20 @@ class Preview(Transaction):
         rows = self.rows(query, *arguments)
         if not rows:
             return None
-        if (key := rows[0][RUN_KEY]) not in self._loaded:
+        if (key := rows[0][RUN_KEY]) not in self._loaded_by_key:
             state = run_of_row(rows[0])
-            self._loaded[key] = self._with_requests(state, None) if state.open_requests else state
-        return self._loaded[key]
+            self._loaded_by_key[key] = self._with_requests(state, None) if state.open_requests else state
+        return self._loaded_by_key[key]
 
-    def expect_retry_reads(self, state: RunState) -> None:
+    def prefetch_for_retry(self, state: RunState) -> None:
         """Fetch the first reads of a retry's check in one round trip, if the run's journal is short."""
-        if state.length <= min(SHORT_JOURNAL_EVENTS, self._events_left):
+        if state.chapter_length <= min(SHORT_JOURNAL_EVENTS, self._events_left):
             self._reader.fetch([("family", (state.key,)), ("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))])
 
     def journal(self, key: int) -> list[Event]:
         """Return the events of a run's current chapter. They are read, and count toward the budget, only once."""
         if key not in self._journal_by_key:
-            length = self.state(key).length
+            length = self.state(key).chapter_length
             if length > self._events_left:
                 raise OverBudgetError
             self._events_left -= length
@@ -100,7 +100,7 @@ class Preview(Transaction):
         # Journals are not prefetched, because only `journal` knows their lengths and can check the budget.
         return [] if query == "events_of_run" else self._reader.prefetch(query, argument_sets)
 
-    def expect(self, query: str, *arguments: object) -> None:
+    def expect_read(self, query: str, *arguments: object) -> None:
         """Do nothing: a reader fetches a query when it is needed."""
 
     def lock(self, *names: str) -> None:
@@ -109,11 +109,11 @@ class Preview(Transaction):
     def _stage(self, decision: Decision, before: RunState | None, may_skip_row: bool = False) -> None:
         """Discard the decision."""
 
-    def _follow(self, decision: Decision) -> None:
+    def _apply_followups(self, decision: Decision) -> None:
         """Skip the follow-up commands: they reject nothing, and a run may have thousands of children."""
 
     def _reject_write(self, *arguments: Any, **named: Any) -> NoReturn:
         raise AssertionError("a preview cannot write")
 
-    change_many = try_each = savepoint = leave_tombstone = write = _reject_write
+    execute_many = try_execute_many = savepoint = leave_tombstone = write = _reject_write
     next_run_key = next_request_key = next_message_key = _reject_write

@@ -41,7 +41,7 @@ def read_state(reader: Reader, key: int) -> bytes:
     ]
     reader.prefetch("value_parts", ((large.digest,) for _, large in events if large))
     for event, large in events:
-        text = str(value_in(event.value or "", "value")) if large is None else reader.value(large.digest).decode()
+        text = str(value_in(event.value or "", "value")) if large is None else reader.large_value(large.digest).decode()
         # Stored JSON is spliced in as text, without decoding it.
         fields.append(f"{encode(event.name)}:{without_metadata(text)}")
         if value_notes := notes_in(text):

@@ -22,7 +22,7 @@ ALL_ROWS = 2**63 - 1
 DEATHS = "deaths & 1023"
 """SQL for the count in the column ``deaths``. On PostgreSQL, the column's other bits hide a run from old workers: see
 version_8.sql."""
-_LONG = ("payload", "schema", "answer")
+_LARGE_REQUEST_COLUMNS = ("payload", "schema", "answer")
 """The large columns of a request. The placeholder ``{questions}`` selects NULL in their place."""
 _STEP_LIMIT_DUE_AT = "(SELECT due_at FROM step_limits WHERE due_at IS NOT NULL ORDER BY due_at LIMIT 1)"
 """SQL for the earliest timer of any step's limit."""
@@ -106,7 +106,7 @@ def read_queries(package: str, name: str) -> dict[str, str]:
     return {name: query.strip() for name, query in named_queries}
 
 
-def runs_now(table: str, greatest: str) -> str:
+def current_run_columns(table: str, greatest: str) -> str:
     """Return the SQL column list of a run's current state, in the order of the fields of `RunState`.
 
     A step's record does not update the run's row, so `event` is computed from the journal.
@@ -133,7 +133,7 @@ def load_queries(
     """
     sql_by_placeholder = {
         "{runs}": ", ".join(RUN_COLUMNS),
-        "{runs_now}": runs_now("runs", greatest),
+        "{runs_now}": current_run_columns("runs", greatest),
         "{runs_values}": ", ".join("?" * len(RUN_COLUMNS)),
         "{runs_assign}": ", ".join(f"{column} = ?" for column in MUTABLE_COLUMNS),
         "{in_past_chapter}": IN_PAST_CHAPTER,
@@ -158,7 +158,9 @@ def load_queries(
         "{requests_values}": ", ".join("?" * len(REQUEST_COLUMNS)),
         # The placeholders that end in "_taken" are the SET clauses of upserts.
         "{requests_taken}": ", ".join(f"{column} = excluded.{column}" for column in REQUEST_COLUMNS if column != "key"),
-        "{questions}": ", ".join("NULL" if column in _LONG else f"q.{column}" for column in REQUEST_COLUMNS),
+        "{questions}": ", ".join(
+            "NULL" if column in _LARGE_REQUEST_COLUMNS else f"q.{column}" for column in REQUEST_COLUMNS
+        ),
         "{schedules}": ", ".join(Schedule._fields),
         # A stored workflow name may end in marks that hide the schedule from older workers.
         "{schedules_read}": ", ".join(Schedule._fields).replace("workflow", f"rtrim(workflow, '{NEWER}')"),

@@ -28,33 +28,33 @@ from osprotocol._lifecycle.eligibility import (
     required_approvals_of,
     voter_slot_of,
     voter_slot_to_reassign,
-    with_later_approvers,
+    with_escalation_approvers,
 )
 from osprotocol._lifecycle.rules import escalates_at, parse_rules
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._store.directory import (
-    FORMER_ADDRESS,
+    FORMER_ADDRESS_PREFIX,
     Query,
     check_can_answer,
     eligibility_of,
     names_of,
-    user_called,
+    resolve_user,
     user_of_row,
-    why_unable,
+    why_cannot_answer,
 )
 from osprotocol._values.json import decode, encode, reads_stored
 from osprotocol.engine import Acting
 from osprotocol.errors import UserNotFoundError
 from osprotocol.protocol.http import UserInfo
 
-Answering = Vote | Respond | Delegate | Reassign | AddStarters
+EligibilityCommand = Vote | Respond | Delegate | Reassign | AddStarters
 """The commands that need facts about users."""
-_SHOWN = 40  # how many characters of an unknown name an error shows
-_REASONS = 5
+_MAX_SHOWN_CHARACTERS = 40  # how many characters of an unknown name an error shows
+_MAX_REASONS = 5
 """How many reasons the description of a shortage lists."""
 
 
-class Problem(NamedTuple):
+class ApproverProblem(NamedTuple):
     """A problem with who may answer a request.
 
     Attributes:
@@ -80,45 +80,45 @@ class Roster:
     """
 
     def __init__(self, query: Query, now: int, *, strict: bool = False) -> None:
-        self._ask: Query = cache(query)
+        self._query: Query = cache(query)
         self._now, self._strict = now, strict
 
     def user(self, name: str) -> UserInfo | None:
         """Return the user with a name or account address; None if there is no such user."""
-        return user_called(self._ask, name)
+        return resolve_user(self._query, name)
 
     def slot(self, request: RequestState, workflow: str, person: str) -> VoterSlot | DenialReason:
         """Return the voter slot from which a person may answer a request, or the reason why they may not."""
-        eligibility = eligibility_of(self._ask, person, [request], self._now, strict=self._strict, workflow=workflow)
+        eligibility = eligibility_of(self._query, person, [request], self._now, strict=self._strict, workflow=workflow)
         return voter_slot_of(request, person, eligibility)
 
     @reads_stored
     def voter_slot_waiting_for(self, request: RequestState, person: str) -> VoterSlot | None:
         """Return a person's unused voter slot in a request, even if they cannot answer; None if they have none."""
         slot = voter_slot_to_reassign(
-            request, person, eligibility_of(self._ask, person, [request], self._now, strict=False)
+            request, person, eligibility_of(self._query, person, [request], self._now, strict=False)
         )
         return slot if isinstance(slot, VoterSlot) else None
 
     # ------------------------------------------------------------------- quorum
 
-    def is_alone(self, request: RequestState, workflow: str, editor: str) -> bool:
+    def is_sole_approver(self, request: RequestState, workflow: str, editor: str) -> bool:
         """Return whether nobody else could approve the request after `editor` has edited its payload."""
         # An edit discards the earlier votes, so simulate the request with only the editor's vote.
         without_votes = request._replace(responses="[]")
         escalation_at = escalates_at(request.rules)
         is_escalated = escalation_at is not None and escalation_at <= self._now
-        slot = self.slot(with_later_approvers(without_votes) if is_escalated else without_votes, workflow, editor)
+        slot = self.slot(with_escalation_approvers(without_votes) if is_escalated else without_votes, workflow, editor)
         if isinstance(slot, DenialReason):
             return False  # the editor may not vote at all, and the vote is rejected for that reason
         after_edit = without_votes._replace(
             responses=encode([{"by": editor, "onBehalfOf": slot.name, "approved": True}])
         )
         # If the editor or a named approver has no account, people without one count as possible approvers.
-        only_users = all(map(self.user, (editor, *_people_in(with_later_approvers(request)))))
-        return not self._count(after_edit, workflow, 1, only_users=only_users)
+        only_users = all(map(self.user, (editor, *_people_in(with_escalation_approvers(request)))))
+        return not self._count_possible_answers(after_edit, workflow, 1, only_users=only_users)
 
-    def _count(self, request: RequestState, workflow: str, enough: int, *, only_users: bool) -> int:
+    def _count_possible_answers(self, request: RequestState, workflow: str, enough: int, *, only_users: bool) -> int:
         """Return how many more answers a request can get, now or after its escalation.
 
         Counting stops at `enough`. With `only_users`, a person counts only if they are a user who is able to answer.
@@ -126,12 +126,12 @@ class Roster:
         # A request without a list of approvers can be answered by anyone.
         if request.approvers == "[]" and not only_users:
             return enough
-        request = with_later_approvers(request)
+        request = with_escalation_approvers(request)
         people, slots = set[str](), set[str]()
         for name in self._candidates(request):
             user = self.user(name)
             person = name_key(name if user is None else user.name)
-            if person in people or (only_users and (user is None or why_unable(user, workflow))):
+            if person in people or (only_users and (user is None or why_cannot_answer(user, workflow))):
                 continue
             people.add(person)
             slot = self.slot(request, workflow, name)
@@ -158,58 +158,58 @@ class Roster:
         # This quick search usually finds enough members, and the caller then stops. Reading all users below is slow,
         # but only that finds every spelling of a group.
         for pattern in sorted(f"%{encode(group)}%" for group in groups) if approvers else ("%",):
-            yield from (name for (name,) in self._ask("some_members", pattern))
+            yield from (name for (name,) in self._query("some_members", pattern))
         if groups or not approvers:
             yield from (
-                user.name for user in self._everybody if not approvers or groups & set(map(group_key, user.groups))
+                user.name for user in self._all_users if not approvers or groups & set(map(group_key, user.groups))
             )
 
     @cached_property
-    def _everybody(self) -> list[UserInfo]:
-        return [user_of_row(row) for row in self._ask("all_users")]
+    def _all_users(self) -> list[UserInfo]:
+        return [user_of_row(row) for row in self._query("all_users")]
 
     @property
     def _has_approvers(self) -> bool:
         """Whether any user has the role ``approver``, which suggests that people answer through their accounts."""
-        return bool(self._ask("any_user", '%"approver"%'))
+        return bool(self._query("any_user", '%"approver"%'))
 
     # ------------------------------------------------------------------ reports
 
     @reads_stored
-    def problems(self, request: RequestState, workflow: str) -> list[Problem]:
+    def problems(self, request: RequestState, workflow: str) -> list[ApproverProblem]:
         """Return the problems of an open approval or input. If there are no users, any name counts as a person."""
         shortage = self.shortage(request, workflow)
         return [*([shortage] if shortage else []), *self.useless_guards(request)]
 
     @reads_stored
-    def useless_guards(self, request: RequestState) -> list[Problem]:
+    def useless_guards(self, request: RequestState) -> list[ApproverProblem]:
         """Return a problem for each guard of a request that names someone who is neither a user nor an approver.
 
         ``four_eyes`` also has no effect if a program started the run. Without any users, nothing is reported.
         """
-        rules, problems = parse_rules(request.rules), list[Problem]()
-        if not (rules.four_eyes or rules.not_by) or not self._ask("any_user", "%"):
+        rules, problems = parse_rules(request.rules), list[ApproverProblem]()
+        if not (rules.four_eyes or rules.not_by) or not self._query("any_user", "%"):
             return problems
-        approver_keys = set(map(name_key, decode(with_later_approvers(request).approvers)))
+        approver_keys = set(map(name_key, decode(with_escalation_approvers(request).approvers)))
         unknown = [name for name in (*rules.starters, *rules.not_by) if name_key(name) not in approver_keys]
         unknown = [
             name
             for name in unknown
-            if not (self.user(name) or self._ask("find_setting", FORMER_ADDRESS + name_key(name)))
+            if not (self.user(name) or self._query("find_setting", FORMER_ADDRESS_PREFIX + name_key(name)))
         ]
         if rules.four_eyes and set(rules.starters) <= set(unknown):
             starters = f"{', '.join(rules.starters)} (not a user)" if rules.starters else "a program"
             text = f"four_eyes excludes no user: the run was started by {starters}"
-            problems.append(Problem("four_eyes", f"{text}; name the starter with with_options(by=...)"))
+            problems.append(ApproverProblem("four_eyes", f"{text}; name the starter with with_options(by=...)"))
         elif rules.four_eyes and (unknown_names := [name for name in rules.starters if name in unknown]):
             text = f"four_eyes excludes no user for the starter {', '.join(unknown_names)} (not a user)"
-            problems.append(Problem("four_eyes", f"{text}; pass a user's name or account address as by"))
+            problems.append(ApproverProblem("four_eyes", f"{text}; pass a user's name or account address as by"))
         if unknown_names := [name for name in rules.not_by if name in unknown]:
             text = f"not_by names {', '.join(unknown_names)}, but no user has such a name or account"
-            problems.append(Problem("not_by", f"{text}; check the names"))
+            problems.append(ApproverProblem("not_by", f"{text}; check the names"))
         return problems
 
-    def unable(self, request: RequestState, workflow: str) -> dict[str, str]:
+    def unable_approvers(self, request: RequestState, workflow: str) -> dict[str, str]:
         """Return why each user cannot answer, by name, for the named users whose answer the request still awaits."""
         reason_by_name = {}
         for name in (
@@ -217,32 +217,32 @@ class Roster:
             *(handover.to for handover in parse_rules(request.rules).handed if handover.reassigned),
         ):
             user = self.user(name)
-            reason = None if user is None else why_unable(user, workflow)
+            reason = None if user is None else why_cannot_answer(user, workflow)
             if reason is not None and self.voter_slot_waiting_for(request, name) is not None:
                 reason_by_name[name] = reason
         return reason_by_name
 
     @reads_stored
-    def shortage(self, request: RequestState, workflow: str) -> Problem | None:
+    def shortage(self, request: RequestState, workflow: str) -> ApproverProblem | None:
         """Return a problem if too few people can still answer a request; otherwise None.
 
         If any user has the role ``approver``, only users count.
         """
-        missing, noun = _missing(request), "approval" if request.kind == "approval" else "answer"
-        able_count = self._count(request, workflow, missing, only_users=self._has_approvers)
+        missing, noun = _missing_answers(request), "approval" if request.kind == "approval" else "answer"
+        able_count = self._count_possible_answers(request, workflow, missing, only_users=self._has_approvers)
         if able_count >= missing:
             return None
         people = "nobody" if not able_count else "only 1 person" if able_count == 1 else f"only {able_count} people"
-        reasons = "; ".join(islice(self._reasons(with_later_approvers(request), workflow), _REASONS))
+        reasons = "; ".join(islice(self._shortage_reasons(with_escalation_approvers(request), workflow), _MAX_REASONS))
         more = "" if request.responses == "[]" else " more"
         text = f"it needs {missing}{more} {noun}{'s' * (missing > 1)}, but {people} can give one"
         # Count again with the people who have no account, to see whether the request is really stuck.
-        is_certain = self._count(request, workflow, missing, only_users=False) < missing
-        return Problem("quorum" if is_certain else "accounts", f"{text} ({reasons})" if reasons else text)
+        is_certain = self._count_possible_answers(request, workflow, missing, only_users=False) < missing
+        return ApproverProblem("quorum" if is_certain else "accounts", f"{text} ({reasons})" if reasons else text)
 
-    def _reasons(self, request: RequestState, workflow: str) -> Iterator[str]:
+    def _shortage_reasons(self, request: RequestState, workflow: str) -> Iterator[str]:
         """Yield phrases that explain a shortage, such as "ann is disabled" or "@finance has no members"."""
-        unable, first_name_by_person = self.unable(request, workflow), dict[str, str]()
+        unable, first_name_by_person = self.unable_approvers(request, workflow), dict[str, str]()
         yield from (f"{name} {reason}" for name, reason in unable.items())
         for name in _people_in(request):
             user, slot = self.user(name), self.slot(request, workflow, name)
@@ -255,17 +255,17 @@ class Roster:
                 yield f"{name} is not a user"
         # In requests of the first release, which had no groups, a name with "@" is a person.
         for group in filter(is_group, decode(request.approvers) if request.at_sign != "person" else ()):
-            members = [member for member in self._everybody if group_key(group) in map(group_key, member.groups)]
+            members = [member for member in self._all_users if group_key(group) in map(group_key, member.groups)]
             yield f"{group} has {len(members) or 'no'} member{'s' * (len(members) != 1)}"
             for member in members:
                 slot = self.slot(request, workflow, member.name)
-                if slot is not DenialReason.ANSWERED and (reason := why_unable(member, workflow)):
+                if slot is not DenialReason.ANSWERED and (reason := why_cannot_answer(member, workflow)):
                     yield f"{member.name} {reason}"
                 elif slot in (DenialReason.NOT_BY, DenialReason.FOUR_EYES, DenialReason.OWN_RUN):
                     yield f"{member.name} is excluded"
 
 
-def _missing(request: RequestState) -> int:
+def _missing_answers(request: RequestState) -> int:
     """Return how many more approvals or answers an open request needs, which is at least one."""
     return max(
         1, required_approvals_of(request) - sum(bool(response["approved"]) for response in decode(request.responses))
@@ -277,7 +277,9 @@ def _people_in(request: RequestState) -> list[str]:
     return [name for name in decode(request.approvers) if request.at_sign != "group" or not is_group(name)]
 
 
-def with_eligibility(query: Query, command: Answering, state: RunState, actor: Acting | None, now: int) -> Answering:
+def with_eligibility(
+    query: Query, command: EligibilityCommand, state: RunState, actor: Acting | None, now: int
+) -> EligibilityCommand:
     """Return the command with the facts about the people that it names, as of this commit.
 
     `decide` does no I/O, and facts that a caller supplied could be out of date, so they are read in the transaction.
@@ -293,7 +295,7 @@ def with_eligibility(query: Query, command: Answering, state: RunState, actor: A
     strict = actor is not None and actor.strict
     match command:
         case Reassign():
-            needs_account = is_signed_in or user_called(query, command.old) is not None
+            needs_account = is_signed_in or resolve_user(query, command.old) is not None
             _check_recipient(query, command.to, state.workflow, needs_account=needs_account)
             # Even after a local command, the new person will most likely answer on a server.
             eligibility = look_up(command.to, others=(command.old,), strict=strict or not is_signed_in)
@@ -307,7 +309,7 @@ def with_eligibility(query: Query, command: Answering, state: RunState, actor: A
             edited = _edited_approval(command, state)
             # With four eyes, a second person must approve an edit, so `decide` needs to know whether anyone could.
             if edited is not None and parse_rules(edited.rules).four_eyes:
-                is_alone = Roster(query, now, strict=strict).is_alone(edited, state.workflow, command.by)
+                is_alone = Roster(query, now, strict=strict).is_sole_approver(edited, state.workflow, command.by)
                 eligibility = eligibility._replace(is_alone=is_alone)
         case _:
             assert_never(command)
@@ -316,7 +318,7 @@ def with_eligibility(query: Query, command: Answering, state: RunState, actor: A
 
 def _aliases_of(query: Query, people: tuple[str, ...]) -> tuple[str, ...]:
     """Return all names and addresses of the given people, as far as they are users."""
-    users = filter(None, (user_called(query, person) for person in people))
+    users = filter(None, (resolve_user(query, person) for person in people))
     return tuple(name for user in users for name in names_of(query, user))
 
 
@@ -325,11 +327,11 @@ def _check_recipient(query: Query, name: str, workflow: str, *, needs_account: b
 
     A name that belongs to no user is accepted unless `needs_account` is set.
     """
-    user = user_called(query, name)
+    user = resolve_user(query, name)
     if user is not None:
         check_can_answer(user, "to", workflow)
     elif needs_account:
-        raise UserNotFoundError(name[:_SHOWN])
+        raise UserNotFoundError(name[:_MAX_SHOWN_CHARACTERS])
 
 
 def _edited_approval(vote: Vote, state: RunState) -> RequestState | None:

@@ -18,11 +18,11 @@ from osprotocol._lifecycle.state import RUN_COLUMNS, Event, RequestState, RunSta
 from osprotocol._store.rows import checksum, event_in_journal_row, event_of_row, run_of_row
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.json import encode
-from osprotocol._values.large import Large, large_value_in
+from osprotocol._values.large import LoadedRecord, large_value_in
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.run import RunStatus
 
-Rows = Callable[[str, tuple[Any, ...]], list[tuple[Any, ...]]]
+RowsFunction = Callable[[str, tuple[Any, ...]], list[tuple[Any, ...]]]
 """A function that returns the rows of a named query, given its name and arguments."""
 Need = tuple[str, tuple[Any, ...]]
 """The name of a query, and its arguments."""
@@ -46,7 +46,7 @@ class Reader(ABC):
     """Identifies the server that answered the last query. After a failover, events may be gone and their ids reused."""
     is_shared = False
     """Whether a shared read is under way, in which a query that would take a round trip raises `Unfetched`."""
-    must_confirm = False
+    needs_standby_wait = False
     """Whether `require_durable` was called in this snapshot, so that its end may wait for a standby."""
 
     def require_durable(self) -> None:  # noqa: B027 - a file has no standby
@@ -75,7 +75,7 @@ class Reader(ABC):
         """Return the rows of a named query, with replacement characters for damaged text instead of an error."""
 
     @abstractmethod
-    def each(self, query: str) -> Iterator[tuple[Any, ...]]:
+    def iter_rows(self, query: str) -> Iterator[tuple[Any, ...]]:
         """Iterate over the rows of a named query without loading them all."""
 
     @abstractmethod
@@ -92,7 +92,7 @@ class Reader(ABC):
         """
         return []
 
-    def together(self, read: Callable[[K], T], items: Sequence[K], rounds: int) -> dict[int, T]:
+    def read_together(self, read: Callable[[K], T], items: Sequence[K], rounds: int) -> dict[int, T]:
         """Call `read` for each item, so that the calls share their round trips.
 
         A query that has not been fetched interrupts `read`, which starts again after the next round trip. So `read`
@@ -119,28 +119,28 @@ class Reader(ABC):
             self.fetch(needs)
         return results
 
-    def map(self, read: Callable[[K], T], items: Sequence[K]) -> list[T]:
-        """Return the result of `read` for each item. The calls share round trips as far as `together` can arrange."""
-        results = self.together(read, items, rounds=20)
+    def read_all(self, read: Callable[[K], T], items: Sequence[K]) -> list[T]:
+        """Return the result of `read` for each item. The calls share round trips, as in `read_together`."""
+        results = self.read_together(read, items, rounds=20)
         return [results[index] if index in results else read(item) for index, item in enumerate(items)]
 
-    def with_requests(self, row: tuple[Any, ...]) -> RunState:
+    def state_of_row(self, row: tuple[Any, ...]) -> RunState:
         """Return the state in a row of ``runs``, with its open requests."""
         state = run_of_row(row)
         if not state.open_requests:
             return state
         rows = self.rows_for_display("open_requests", (state.key, None))
-        return state.but(requests=tuple(map(RequestState._make, rows)))
+        return state.replace(requests=tuple(map(RequestState._make, rows)))
 
     def find(self, run_id: str) -> RunState | None:
         """Return the run with an id, with its open requests; None if there is no such run."""
         rows = self.rows_for_display("load_run_by_id", (run_id,)) if run_id.isascii() else []
-        return self.with_requests(rows[0]) if rows else None
+        return self.state_of_row(rows[0]) if rows else None
 
     def load(self, key: int) -> RunState | None:
         """Return the run with a key, with its open requests; None if there is no such run."""
         rows = self.rows_for_display("load_run", (key,))
-        return self.with_requests(rows[0]) if rows else None
+        return self.state_of_row(rows[0]) if rows else None
 
     def result_of(self, state: RunState) -> str | None:
         """Return the JSON of a completed run's result.
@@ -159,7 +159,7 @@ class Reader(ABC):
         rows = self.rows("final_event", (state.key,)) if state.error is not None else []
         return _error_in(state, next(iter(rows), None))
 
-    def ended_among(self, run_ids: Sequence[str]) -> Iterator[tuple[RunState, str | None, str | None]]:
+    def find_ended(self, run_ids: Sequence[str]) -> Iterator[tuple[RunState, str | None, str | None]]:
         """Yield the state, `result_of` and `error_of` for each of the given runs that has ended.
 
         Raises:
@@ -173,7 +173,7 @@ class Reader(ABC):
             result = _result_in(state, event_row) if state.status is RunStatus.COMPLETED else None
             yield state, result, None if state.error is None else _error_in(state, event_row)
 
-    def value(self, digest: str) -> bytes:
+    def large_value(self, digest: str) -> bytes:
         """Return the JSON of the large value with a digest. This takes time in proportion to the value's size.
 
         Raises:
@@ -182,7 +182,7 @@ class Reader(ABC):
         return _read_value(self.rows, digest)
 
 
-def _intact(state: RunState, row: tuple[Any, ...] | None) -> Event | None:
+def _verified_event(state: RunState, row: tuple[Any, ...] | None) -> Event | None:
     """Return the event in a row of ``final_event``; None if there is no row, or its checksum does not match."""
     if row is None:
         return None
@@ -191,18 +191,18 @@ def _intact(state: RunState, row: tuple[Any, ...] | None) -> Event | None:
 
 
 def _result_in(state: RunState, row: tuple[Any, ...] | None) -> str | None:
-    event = _intact(state, row)
+    event = _verified_event(state, row)
     if event is None:
         raise CorruptDatabaseError(f"journal of run {state.key}", "the record of the result is damaged")
     return event.value
 
 
 def _error_in(state: RunState, row: tuple[Any, ...] | None) -> str | None:
-    event = _intact(state, row)
+    event = _verified_event(state, row)
     return state.error if event is None else event.value
 
 
-def _read_value(rows: Rows, digest: str) -> bytes:
+def _read_value(rows: RowsFunction, digest: str) -> bytes:
     """Join the stored parts of a large value, and verify them against the digest."""
     data = b"".join([part for (part,) in rows("value_parts", (digest,))])
     if digest_of(data) != digest:
@@ -210,16 +210,16 @@ def _read_value(rows: Rows, digest: str) -> bytes:
     return data
 
 
-def read_input(rows: Rows, key: int) -> bytes | None:
+def read_input(rows: RowsFunction, key: int) -> bytes | None:
     """Return the JSON of the input of the run with a key; None if the run no longer exists."""
     first_events = rows("events_of_run", (key, 0, 1))
     return input_in(rows, event_in_journal_row(first_events[0])) if first_events else None
 
 
-def input_in(rows: Rows, started: Event) -> bytes:
+def input_in(rows: RowsFunction, started: Event) -> bytes:
     """Return the JSON of the input in a run's first event. A large input is read with `rows`, unless it is attached."""
     text = started.value or "null"
-    if isinstance(text, Large):
+    if isinstance(text, LoadedRecord):
         return text.data
     large = large_value_in(text)
     return text.encode() if large is None else _read_value(rows, large.digest)

@@ -21,12 +21,12 @@ from osprotocol.errors import EngineClosedError, OSProtocolError
 
 T = TypeVar("T")
 
-_MOST = 4
+_MAX_THREADS = 4
 """The maximum number of concurrent reads. Statistics and the audit check take seconds, and only one of each runs at a
 time, which leaves two threads for other reads."""
-_MOST_BATCHES = 2
+_MAX_BATCHES = 2
 """The maximum number of concurrent batches. Further reads wait, and form the next batch."""
-_ROUNDS = 8
+_MAX_ROUND_TRIPS = 8
 """A read that needs more round trips than this leaves its batch and starts again alone, so that it delays no others."""
 
 
@@ -45,7 +45,7 @@ class _ReadOutcome(NamedTuple):
 
 
 class ReaderPool:
-    """Runs the reads of one event loop: up to `_MOST` at once, and further ones in order of arrival.
+    """Runs the reads of one event loop: up to `_MAX_THREADS` at once, and further ones in order of arrival.
 
     Passing `needs` to a method allows the read to join a batch. The needs are the queries that the read is known to
     make, each a name with its arguments, and the list may be empty. Such a read must be small. It is also interrupted
@@ -56,22 +56,22 @@ class ReaderPool:
         new_thread: creates the pool's threads, given their maximum number.
 
     Attributes:
-        answered: counts the reads that the threads have finished. The test client uses it to detect activity.
+        finished_count: counts the reads that the threads have finished. The test client uses it to detect activity.
     """
 
     def __init__(self, store: Store, new_thread: Callable[[int], DatabaseThread]) -> None:
         self._store = store
-        self._threads = new_thread(_MOST)
+        self._threads = new_thread(_MAX_THREADS)
         # Its attribute `future` is the future of the read that the current thread is running.
-        self._own = threading.local()
-        self._free: list[Reader] = []
+        self._thread_local = threading.local()
+        self._idle_readers: list[Reader] = []
         self._pending: set[asyncio.Future[Any]] = set()
         self._waiting: dict[asyncio.Future[Any], _WaitingRead] = {}
         # One token for each running batch.
         self._batches: set[object] = set()
-        self._closed = False
+        self._is_closed = False
         self._errors = ErrorLog()
-        self.answered = 0
+        self.finished_count = 0
 
     @property
     def is_idle(self) -> bool:
@@ -130,7 +130,7 @@ class ReaderPool:
 
     def _enqueue(self, query: Callable[[Reader], T], needs: Sequence[Need] | None) -> asyncio.Future[T]:
         """Hand a read to a thread or to the next batch, and return the future of its result."""
-        if self._closed:
+        if self._is_closed:
             raise EngineClosedError()
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         self._pending.add(future)
@@ -144,11 +144,11 @@ class ReaderPool:
         return future
 
     def _start_alone(self, query: Callable[[Reader], T], future: asyncio.Future[T]) -> None:
-        self._threads.do(lambda: self._read(query, future), lambda outcome: self._resolve(future, outcome))
+        self._threads.submit(lambda: self._read(query, future), lambda outcome: self._resolve(future, outcome))
 
     def _start_batch(self) -> None:
         """Run all waiting reads on one thread and in one snapshot, unless too many batches are running."""
-        if self._closed or not self._waiting or len(self._batches) == _MOST_BATCHES:
+        if self._is_closed or not self._waiting or len(self._batches) == _MAX_BATCHES:
             return
         batch, self._waiting, loop = self._waiting, {}, asyncio.get_running_loop()
         outcomes: dict[asyncio.Future[Any], _ReadOutcome] = {}
@@ -159,21 +159,21 @@ class ReaderPool:
         def read_one(reader: Reader, future: asyncio.Future[Any]) -> None:
             query, needs = batch[future]
             # Reset the flag, to find out whether this particular read calls `require_durable`.
-            reader.must_confirm = False
+            reader.needs_standby_wait = False
             try:
                 reader.fetch(needs)
                 outcomes[future] = _ReadOutcome(query(reader))
-                if reader.must_confirm:
+                if reader.needs_standby_wait:
                     needing_standby.add(future)
             except Exception as error:  # noqa: BLE001 - it is passed to the caller
                 outcomes[future] = _ReadOutcome(error=error)
 
         def read(reader: Reader) -> None:
             with suppress(OSProtocolError):  # the unfinished reads run alone, so that each gets its own error
-                reader.together(
-                    lambda waiting: None if waiting.done() else read_one(reader, waiting), list(batch), _ROUNDS
+                reader.read_together(
+                    lambda waiting: None if waiting.done() else read_one(reader, waiting), list(batch), _MAX_ROUND_TRIPS
                 )
-            reader.must_confirm = bool(needing_standby)
+            reader.needs_standby_wait = bool(needing_standby)
             if needing_standby:  # the snapshot's end may wait for a standby, so answer the other reads before that
                 loop.call_soon_threadsafe(
                     settle, [waiting for waiting in batch if waiting not in needing_standby], None
@@ -190,11 +190,11 @@ class ReaderPool:
             self._batches.discard(token)
             self._start_batch()
 
-        self._threads.do(lambda: self._read(read, token), lambda outcome: settle(list(batch), outcome.error))
+        self._threads.submit(lambda: self._read(read, token), lambda outcome: settle(list(batch), outcome.error))
 
     def _read(self, query: Callable[[Reader], T], future: asyncio.Future[T]) -> _ReadOutcome:
         """Run a read in a snapshot, on the calling thread. On SQLite, the read is aborted once `future` is done."""
-        self._own.future, reader = future, None
+        self._thread_local.future, reader = future, None
         try:
             reader = self._take_reader()
             if future.done():
@@ -204,24 +204,24 @@ class ReaderPool:
         except Exception as error:  # noqa: BLE001 - it is passed to the caller
             return _ReadOutcome(error=error)
         finally:
-            self._own.future = None  # otherwise the thread would keep the result alive until its next read
+            self._thread_local.future = None  # otherwise the thread would keep the result alive until its next read
             if reader is not None:
-                self._free.append(reader)
+                self._idle_readers.append(reader)
 
     def _take_reader(self) -> Reader:
         """Return the most recently used reader, so that sequential reads need only one connection."""
         try:
-            return self._free.pop()
+            return self._idle_readers.pop()
         except IndexError:
             return self._store.open_reader(self._is_abandoned)
 
     def _is_abandoned(self) -> bool:
         """Return whether the calling thread's current read is no longer awaited."""
-        future = getattr(self._own, "future", None)
+        future = getattr(self._thread_local, "future", None)
         return future is not None and future.done()
 
     def _resolve(self, future: asyncio.Future[Any], outcome: _ReadOutcome) -> None:
-        self.answered += 1
+        self.finished_count += 1
         if future.done():
             return
         if outcome.error is not None:
@@ -231,7 +231,7 @@ class ReaderPool:
 
     async def close(self) -> None:
         """Abort the running reads, fail the pending ones with `EngineClosedError`, and end the threads."""
-        self._closed = True
+        self._is_closed = True
         for future in list(self._pending):
             if not future.done():
                 future.set_exception(EngineClosedError())

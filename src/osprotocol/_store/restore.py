@@ -34,25 +34,25 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import _prices
 
-MARK = "backup"
+BACKUP_SETTING = "backup"
 """The name of the setting that marks a database as a backup, until its unfinished runs have been held."""
-_PERIOD = "restored"
-"""The name of the setting with the `Period` of the last restore. It stays, so that the ticks of that period are
+_PERIOD_SETTING = "restored"
+"""The name of the setting with the `RestorePeriod` of the last restore. It stays, so that the ticks of that period are
 held."""
-_OFF = "this database is a restored backup"
+_DISABLED_REASON = "this database is a restored backup"
 """The reason that a backup's webhooks are disabled with. The original may still be delivering to them."""
-_AT_ONCE = 500
+_BATCH_SIZE = 500
 """How many runs one transaction checks and holds."""
 
-Period = dict[str, Any]
-"""The decoded value of the settings `MARK` and `_PERIOD`, with these keys:
+RestorePeriod = dict[str, Any]
+"""The decoded value of the settings `BACKUP_SETTING` and `_PERIOD_SETTING`, with these keys:
 
 - ``of``: the database of which this is a backup.
 - ``at``: when the backup began.
 - ``newest``: the latest change of an unfinished run in the backup. Earlier releases may omit it.
 - ``held``: how many runs have been held so far.
 - ``after``: the key of the last run that has been checked; 0 at first.
-- ``until``: when the restore was noticed. The original may have advanced until then. `MARK` lacks this key.
+- ``until``: when the restore was noticed. The original may have advanced until then. `BACKUP_SETTING` lacks this key.
 """
 
 _log = logging.getLogger("osprotocol")
@@ -68,12 +68,12 @@ def mark_as_backup(query: Callable[..., Iterable[Sequence[Any]]], source: Path |
     """
     newest = scalar(query("newest_unfinished")) or 0
     marker = {"of": str(source), "at": now, "newest": newest, "held": 0, "after": 0}
-    query("put_setting", MARK, encode(marker))
-    query("stop_webhooks", now, _OFF)
-    _warn(query, marker)
+    query("put_setting", BACKUP_SETTING, encode(marker))
+    query("stop_webhooks", now, _DISABLED_REASON)
+    _warn_open_requests(query, marker)
 
 
-def _warn(query: Callable[..., object], marker: Period) -> None:
+def _warn_open_requests(query: Callable[..., object], marker: RestorePeriod) -> None:
     """Put a warning on the requests that were open in the backup, and keep their timeouts from approving them."""
     opened_until = max(marker["at"], marker.get("newest", 0))
     query("warn_of_restore", restore_warning(marker["at"]), LIKE_RESTORED, opened_until, f"{PLAIN_VETO}. ", LIKE_VETO)
@@ -84,17 +84,17 @@ def hold_unfinished_runs(transaction: Transaction) -> bool:
 
     The progress is stored in the marker, so any worker can continue. The last call removes the marker.
     """
-    transaction.lock(MARK)
-    rows = transaction.rows("find_setting", MARK)
+    transaction.lock(BACKUP_SETTING)
+    rows = transaction.rows("find_setting", BACKUP_SETTING)
     if not rows:
         return False
     marker = decode(scalar(rows))
     # This is the first batch, so do the work that is needed only once.
     if not marker["after"]:
-        transaction.execute("put_setting", _PERIOD, encode({**marker, "until": transaction.now}))
-        _warn(transaction.execute, marker)  # an earlier release may have made the backup
+        transaction.execute("put_setting", _PERIOD_SETTING, encode({**marker, "until": transaction.now}))
+        _warn_open_requests(transaction.execute, marker)  # an earlier release may have made the backup
         transaction.execute("delete_all_checkpoints")  # the original may have undone their work since
-    keys = transaction.keys("under_way", marker["after"], max(marker["at"], marker.get("newest", 0)), _AT_ONCE)
+    keys = transaction.keys("under_way", marker["after"], max(marker["at"], marker.get("newest", 0)), _BATCH_SIZE)
     transaction.preload(keys)
     transaction.prefetch("requests_of_run", ((key,) for key in keys))
     for key in keys:
@@ -104,9 +104,9 @@ def hold_unfinished_runs(transaction: Transaction) -> bool:
                 marker["held"] += 1
     if keys:
         marker["after"] = keys[-1]
-        transaction.execute("put_setting", MARK, encode(marker))
+        transaction.execute("put_setting", BACKUP_SETTING, encode(marker))
         return True
-    transaction.execute("forget_setting", MARK)
+    transaction.execute("forget_setting", BACKUP_SETTING)
     _log.warning(
         "this database is a backup of %s, made %s; %d runs were unfinished then and await attention: "
         "'osp inbox --kind attention' lists them, 'osp resume --restored' continues all of them",
@@ -159,26 +159,26 @@ def _asks_only_people(run: RunState) -> bool:
     return bool(kinds) and kinds <= {"approval", "input"}
 
 
-def restored_period(transaction: Transaction) -> Period | None:
+def restored_period(transaction: Transaction) -> RestorePeriod | None:
     """Return the period between the last restored backup and its restore; None if there was no restore.
 
     Until a worker has joined and held the runs, the period extends to the present.
     """
-    value_by_setting = dict(transaction.rows("find_two_settings", MARK, _PERIOD))
+    value_by_setting = dict(transaction.rows("find_two_settings", BACKUP_SETTING, _PERIOD_SETTING))
     return (
-        {"until": transaction.now, **decode(value_by_setting.get(MARK) or value_by_setting[_PERIOD])}
+        {"until": transaction.now, **decode(value_by_setting.get(BACKUP_SETTING) or value_by_setting[_PERIOD_SETTING])}
         if value_by_setting
         else None
     )
 
 
-def hold_tick(transaction: Transaction, key: int, tick: int, period: Period | None) -> None:
+def hold_tick(transaction: Transaction, key: int, tick: int, period: RestorePeriod | None) -> None:
     """Hold the new run with a key if its `tick`, the instant at which it was due, is not after the restore."""
     if period is not None and tick <= period["until"]:
         _hold(transaction, key, period, f"This run was due at {to_iso(tick)}, so it may already have run")
 
 
-def _hold(transaction: Transaction, key: int, marker: Period, risk: str) -> None:
+def _hold(transaction: Transaction, key: int, marker: RestorePeriod, risk: str) -> None:
     """Open the attention request that holds a run. `risk` is the sentence that says what may have happened already."""
     source, at = marker["of"], to_iso(marker["at"])
     prompt = (

@@ -9,15 +9,15 @@ import zlib
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from osprotocol._lifecycle.state import MUTABLE_COLUMNS, RUN_COLUMNS, Event, RunState, made_of, reader_of
+from osprotocol._lifecycle.state import MUTABLE_COLUMNS, RUN_COLUMNS, Event, RunState, column_getter, new_named_tuple
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.run import RunStatus
 
 RUN_KEY = RUN_COLUMNS.index("key")
 """The key's position in a row of ``runs``, for code that must not pay for building a `RunState`."""
-STATUSES = {status.value: status for status in RunStatus}
+STATUS_BY_TEXT = {status.value: status for status in RunStatus}
 """The statuses by their stored text."""
-changed_row_of = reader_of((*MUTABLE_COLUMNS, "key"))
+changed_row_of = column_getter((*MUTABLE_COLUMNS, "key"))
 """Returns the arguments of the query ``update_run``: the mutable columns of a run, followed by its key."""
 
 
@@ -60,7 +60,7 @@ def run_of_row(row: tuple[object, ...]) -> RunState:
         CorruptDatabaseError: the run's status or event number is damaged.
     """
     state = RunState(*row)  # type: ignore[arg-type]
-    status = STATUSES.get(state.status)
+    status = STATUS_BY_TEXT.get(state.status)
     if status is None:
         raise CorruptDatabaseError(f"run {state.id}", f"it has the unknown status {state.status!r}")
     if type(state.event) is not int:
@@ -72,7 +72,9 @@ def run_of_row(row: tuple[object, ...]) -> RunState:
 def event_of_row(row: Sequence[Any]) -> Event:
     """Return the event in the columns ``number`` to ``title`` of a row of ``journal``."""
     number, at, type, status, position, name, digest, started_at, value, title = row
-    return made_of(Event, (number, at, type, STATUSES.get(status), position, name, digest, started_at, value, title))
+    return new_named_tuple(
+        Event, (number, at, type, STATUS_BY_TEXT.get(status), position, name, digest, started_at, value, title)
+    )
 
 
 def event_in_journal_row(row: Sequence[Any]) -> Event:

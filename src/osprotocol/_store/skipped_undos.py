@@ -11,11 +11,11 @@ from collections.abc import Callable
 
 from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._lifecycle.undos import Undo, Undos
+from osprotocol._lifecycle.undos import Undo, UndoTracker
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.run import RunStatus
 
-_LISTED = 50
+_MAX_LISTED_UNDOS = 50
 """How many skipped undos a warning names."""
 _ADVICE = "Check what the run has done, and undo it by hand"
 
@@ -36,26 +36,26 @@ def describe_skipped_undos(run: RunState, was_in_saga: bool, read_journal: Calla
     except CorruptDatabaseError:  # a damaged run must still be able to end
         problem = f"the run ended inside a saga, and its journal is too damaged to list the skipped undos. {_ADVICE}"
         return [problem] if was_in_saga else []
-    undos = Undos()
+    undos = UndoTracker()
     skipped: list[Undo] = []
     for event in events:
         skipped_by_event = undos.read_stored(event)
         # This is the event that ended the run, so its skipped undos are those that were still owed.
         if event.status is run.status:
             skipped = skipped_by_event
-    lines = [_skipped(run, skipped)] if skipped else []
+    lines = [_skipped_warning(run, skipped)] if skipped else []
     if may_follow_saga and undos.completed:
-        lines.append(_kept(len(undos.completed)))
+        lines.append(_completed_sagas_warning(len(undos.completed)))
     return lines
 
 
-def _skipped(run: RunState, skipped: list[Undo]) -> str:
-    names = ", ".join(f"{undo.name} ({undo.position})" for undo in skipped[:_LISTED])
-    if len(skipped) > _LISTED:
-        names += f", and {len(skipped) - _LISTED:,} more that 'osp show {run.id}' lists"
+def _skipped_warning(run: RunState, skipped: list[Undo]) -> str:
+    names = ", ".join(f"{undo.name} ({undo.position})" for undo in skipped[:_MAX_LISTED_UNDOS])
+    if len(skipped) > _MAX_LISTED_UNDOS:
+        names += f", and {len(skipped) - _MAX_LISTED_UNDOS:,} more that 'osp show {run.id}' lists"
     return f"the run ended inside a saga, so these undos were skipped or cut off: {names}. {_ADVICE}"
 
 
-def _kept(sagas: int) -> str:
+def _completed_sagas_warning(sagas: int) -> str:
     counted = "a saga" if sagas == 1 else f"{sagas:,} sagas"
     return f"the run was cancelled after {counted} had completed, so nothing was undone there"

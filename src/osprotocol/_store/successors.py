@@ -20,7 +20,7 @@ from osprotocol.protocol.snapshot import RunSnapshot
 
 REJECTIONS = (InvalidTransitionError, RequestError)
 """The errors that an action on an ended run raises."""
-_CONTINUED = (RunStatus.FAILED, RunStatus.CANCELLED)
+_CONTINUED_STATUSES = (RunStatus.FAILED, RunStatus.CANCELLED)
 """The statuses of a run whose successor counts as its continuation."""
 
 
@@ -30,7 +30,7 @@ def note_on_successor(rows: Callable[..., list[tuple[Any, ...]]], state: RunStat
     The note is empty unless the run failed or was cancelled, and has a successor that still exists. `rows` returns the
     rows of a named query.
     """
-    if state is None or state.successor is None or state.status not in _CONTINUED:
+    if state is None or state.successor is None or state.status not in _CONTINUED_STATUSES:
         return ""
     if retry := _newest_retry(rows, state):
         return f"; it was retried as run {retry}"
@@ -61,7 +61,7 @@ def add_note(error: RunError, note: str) -> None:
         error._addition += note
 
 
-async def name_successor(readers: ReaderPool, error: RunError) -> None:
+async def add_successor_note(readers: ReaderPool, error: RunError) -> None:
     """Add the note about the successor of the error's run to the error, if that run has a successor."""
     note = await readers.read_small(lambda reader: note_on_successor(reader.query, reader.find(error.run_id)), ())
     add_note(error, note)
@@ -73,6 +73,6 @@ async def note_from_snapshots(engine: Engine, run: RunSnapshot) -> str:
     This is for a client that has rejected an action itself. It uses only `Engine`, because it may have no database.
     """
     newest = run
-    while newest.successor and newest.status in _CONTINUED:
+    while newest.successor and newest.status in _CONTINUED_STATUSES:
         newest = (await engine.get(newest.successor)).read()
     return "" if newest is run else f"; it continues as run {newest.id}"

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 
 from osprotocol._foundation.clock import US_PER_S
-from osprotocol._lifecycle.snapshot import reason_in
+from osprotocol._lifecycle.snapshot import failure_reason_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.directory import Query
 from osprotocol._store.queries import scalar
@@ -20,13 +20,13 @@ from osprotocol._values.json import decode_or, encode
 from osprotocol.errors._wording import step_error_type
 from osprotocol.protocol.run import RunStatus
 
-Counted = Literal["failed", "expired", "timed-out", "cleanup", "callback", "refused", "skipped"]
+TallyKind = Literal["failed", "expired", "timed-out", "cleanup", "callback", "refused", "skipped"]
 """What a tally counts. ``failed``, ``expired`` and ``timed-out`` are runs that ended that way. ``cleanup`` is a cleanup
 that did not finish, and ``callback`` a callback that raised. ``refused`` and ``skipped`` are incoming webhooks."""
 SETTING: Final = "tallies"
 QUIET_US: Final = 3_600 * US_PER_S
 """A tally is dropped once it has not grown for this long."""
-KIND_BY_CANCELLER: Final[dict[str | None, Counted]] = {"expiry": "expired", "timeout": "timed-out"}
+KIND_BY_CANCELLER: Final[dict[str | None, TallyKind]] = {"expiry": "expired", "timeout": "timed-out"}
 """The kind of tally for a run that a deadline has cancelled, by `RunState.cancel_by`."""
 
 
@@ -41,7 +41,7 @@ class Tally(NamedTuple):
         reason: the most recent explanation, such as the type of an error; empty if there was none.
     """
 
-    kind: Counted
+    kind: TallyKind
     subject: str
     first_at: int
     last_at: int
@@ -49,7 +49,7 @@ class Tally(NamedTuple):
     reason: str = ""
 
 
-def merged(tallies: Iterable[Tally]) -> list[Tally]:
+def merge_tallies(tallies: Iterable[Tally]) -> list[Tally]:
     """Return one tally for each kind and subject, which is the sum of the given ones."""
     sums: dict[tuple[str, str], Tally] = {}
     for tally in sorted(tallies, key=lambda tally: tally.last_at):
@@ -71,7 +71,7 @@ def add_tallies(transaction: Transaction, tallies: Sequence[Tally]) -> list[None
     """Add to the stored tallies. Return a None for each tally, so that this can be the function of a `Grouped`."""
     if tallies:
         transaction.lock(SETTING)
-        sums = merged([*read_tallies(transaction.rows, transaction.now), *tallies])
+        sums = merge_tallies([*read_tallies(transaction.rows, transaction.now), *tallies])
         transaction.execute("put_setting", SETTING, encode([list(tally) for tally in sums]))
     return [None] * len(tallies)
 
@@ -95,6 +95,6 @@ def count_deleted(transaction: Transaction, runs: Iterable[RunState]) -> None:
 
 def _error_type(run: RunState) -> str:
     """Return the name of the exception that failed a run. For a failed step, that is the step's own exception."""
-    reason = reason_in(run.id, run.workflow, run.error)
+    reason = failure_reason_of(run.id, run.workflow, run.error)
     step_type = step_error_type(reason.message) if reason.type == "StepFailedError" else None
     return step_type or reason.type

@@ -29,26 +29,26 @@ class DatabaseThread:
 
     def __init__(self, max_threads: int = 1) -> None:
         self._loop = asyncio.get_running_loop()
-        self._most = max_threads
+        self._max_threads = max_threads
         self._jobs: _Jobs = queue.SimpleQueue()  # looked up now, because gevent may have replaced it
         # Each thread, with a future that completes when the thread ends.
         self._threads: list[tuple[threading.Thread, asyncio.Future[None]]] = []
-        self._unfinished: list[None] = []  # a thread-safe counter, with one element for each unfinished job of `do`
+        self._unfinished: list[None] = []  # a thread-safe counter, with one element for each unfinished job of `submit`
         # End the threads if this object is garbage collected without `close`, but not at exit, when `atexit` functions
         # may still need them.
-        self._stop = weakref.finalize(self, self._jobs.put, None)
-        self._stop.atexit = False
+        self._finalizer = weakref.finalize(self, self._jobs.put, None)
+        self._finalizer.atexit = False
 
     def start(self) -> None:
         """Start a thread now, instead of with the first job."""
         ended = self._loop.create_future()
-        thread = threading.Thread(target=_work, args=(self._jobs, ended), name="osprotocol-database", daemon=True)
+        thread = threading.Thread(target=_run_jobs, args=(self._jobs, ended), name="osprotocol-database", daemon=True)
         thread.start()
         self._threads.append((thread, ended))
 
-    def do(self, job: Callable[[], T], done: Callable[[T], None]) -> None:
+    def submit(self, job: Callable[[], T], done: Callable[[T], None]) -> None:
         """Queue a job, which must not raise. `done` is called on the event loop with the job's result."""
-        if not self._stop.alive:
+        if not self._finalizer.alive:
             raise RuntimeError("the database threads have ended")
 
         def work() -> None:
@@ -56,14 +56,14 @@ class DatabaseThread:
                 outcome = job()
             finally:
                 self._unfinished.pop()
-            _report(self._loop, done, outcome)
+            _call_on_loop(self._loop, done, outcome)
 
-        if len(self._threads) < min(self._most, len(self._unfinished) + 1):
+        if len(self._threads) < min(self._max_threads, len(self._unfinished) + 1):
             self.start()
         self._unfinished.append(None)
         self._jobs.put(work)
 
-    def call(self, job: Callable[[], T]) -> T | None:
+    def call_and_wait(self, job: Callable[[], T]) -> T | None:
         """Run a job on the database thread, block until it has finished, and return its result or raise its error.
 
         This is for threads other than the event loop's, and `start` must have been called. A signal handler may raise
@@ -84,7 +84,7 @@ class DatabaseThread:
                     outcomes.put((None, error))
 
         self._jobs.put(work)
-        may_be_too_late = not self._stop.alive  # checked after the put, since `close` may come at any time
+        may_be_too_late = not self._finalizer.alive  # checked after the put, since `close` may come at any time
         if may_be_too_late and ticket.acquire(blocking=False):
             return None
         result, error = outcomes.get()
@@ -95,24 +95,24 @@ class DatabaseThread:
     async def close(self) -> None:
         """Finish the queued jobs, and end the threads."""
         # Calling the finalizer would do nothing while the process exits, so detach it and do its work here.
-        if self._stop.detach() is not None:
+        if self._finalizer.detach() is not None:
             self._jobs.put(None)
         for thread, ended in self._threads:
             await asyncio.shield(ended)
             thread.join()
 
 
-def _work(jobs: _Jobs, ended: asyncio.Future[None]) -> None:
+def _run_jobs(jobs: _Jobs, ended: asyncio.Future[None]) -> None:
     """Run jobs until the queue yields None. This is the main function of each thread."""
     while (job := jobs.get()) is not None:
         with suppress(Exception):  # a job must not raise, but if one does, later jobs still need this thread
             job()
         del job  # an idle thread must not keep the engine alive
     jobs.put(None)  # pass the stop signal on to the next thread
-    _report(ended.get_loop(), ended.set_result, None)
+    _call_on_loop(ended.get_loop(), ended.set_result, None)
 
 
-def _report(loop: asyncio.AbstractEventLoop, done: Callable[[Any], None], outcome: Any) -> None:
+def _call_on_loop(loop: asyncio.AbstractEventLoop, done: Callable[[Any], None], outcome: Any) -> None:
     """Schedule a callback on the event loop, from another thread."""
     with suppress(RuntimeError):  # the loop was closed without leaving the client's block
         loop.call_soon_threadsafe(done, outcome)

@@ -4,8 +4,9 @@ The `Writer` collects *operations* (units of work, such as a start, a vote or a 
 store runs the whole batch in one transaction (group commit). A rejected operation must not affect the others, so its
 changes pass through three stages:
 
-1. *Staged*: `apply` has decided a command, and later reads of states see the result. `drop` can still discard it.
-2. *Kept*: the operation has succeeded, and `keep` has made its changes part of the transaction.
+1. *Staged*: `apply` has decided a command, and later reads of states see the result. `drop_staged` can still discard
+   it.
+2. *Kept*: the operation has succeeded, and `keep_staged` has made its changes part of the transaction.
 3. *Written*: the store's subclass has sent the kept changes to the database.
 
 SQL that is run with `execute` bypasses these stages, and only a `savepoint` undoes it. Queries are passed by the names
@@ -33,7 +34,7 @@ from osprotocol._lifecycle.commands import (
     Pause,
     Reassign,
     Record,
-    RefuseAnswer,
+    RejectAnswer,
     Respond,
     Resume,
     ReuseRequest,
@@ -47,9 +48,9 @@ from osprotocol._lifecycle.state import (
     Event,
     RequestState,
     RunState,
-    made_of,
+    new_named_tuple,
 )
-from osprotocol._store.audit import LOCAL, AuditRecord, ChainLink, append_to_chain, record_of
+from osprotocol._store.audit import LOCAL, AuditRecord, ChainLink, append_to_chain, audit_record_of
 from osprotocol._store.dirty_run import DirtyRun
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.quorum import with_eligibility
@@ -62,15 +63,15 @@ from osprotocol._store.rows import (
 )
 from osprotocol._store.skipped_undos import describe_skipped_undos
 from osprotocol._tracing.error_log import is_refusal
-from osprotocol._values.attachments import WithFiles
+from osprotocol._values.attachments import PayloadWithFiles
 from osprotocol._values.json import encode
-from osprotocol._values.large import Large, has_large_value, large_value_in
+from osprotocol._values.large import LoadedRecord, has_large_value, large_value_in
 from osprotocol.engine import Acting
 from osprotocol.errors import CorruptDatabaseError, DuplicateRequestError, RunNotFoundError, StoreError
 
 T = TypeVar("T")
 R = TypeVar("R")
-REPLY_KEPT_US = 24 * 3_600_000_000
+REPLY_RETENTION_US = 24 * 3_600_000_000
 """How long the ``Idempotency-Key`` of an HTTP request is remembered. In this module it is called a *reply key*."""
 _PART_BYTES = 262_144
 """The size of one row of a large value. Code that streams the value holds one part at a time."""
@@ -162,15 +163,15 @@ class Change(NamedTuple):
     events: list[Event]
 
 
-_ANSWERING = (Vote, Respond, Delegate, Reassign)
+_ANSWER_COMMANDS = (Vote, Respond, Delegate, Reassign)
 """The commands that answer a request, or change who may answer it."""
-_ABOUT_PEOPLE = (*_ANSWERING, AddStarters)
+_ELIGIBILITY_COMMANDS = (*_ANSWER_COMMANDS, AddStarters)
 """The commands that need facts about users and groups, which `with_eligibility` adds because `decide` cannot read."""
-_NAMING = (*_ANSWERING, Deliver, RefuseAnswer, CarryOver, ReuseRequest)
+_REQUEST_COMMANDS = (*_ANSWER_COMMANDS, Deliver, RejectAnswer, CarryOver, ReuseRequest)
 """The commands that have a `request_id`. That request is loaded with the run even if it is closed."""
 
 
-class Cache(Protocol):
+class RunStateCache(Protocol):
     """The states of the runs that a transaction need not load, normally those that this process owns."""
 
     @property
@@ -185,9 +186,9 @@ class _Reply(NamedTuple):
     run: str | None  # the id of the run to answer with
 
 
-def _data_of(text: str) -> bytes | None:
+def _attached_data(text: str) -> bytes | None:
     """Return the large value that is attached to a record's text; None if the text has none attached."""
-    return text.data if isinstance(text, Large) else None
+    return text.data if isinstance(text, LoadedRecord) else None
 
 
 class Transaction(ABC):
@@ -206,20 +207,20 @@ class Transaction(ABC):
         changed_queues: the queues of limits from which a run may have to be admitted before the commit. The value is
             False if only new runs have joined the queue.
         paused_runs: the engine's cache of the paused queues and workflows; None until it is first needed.
-        rated_claims: the keys of the rate-limited runs that the worker has chosen. They are claimed last, when all the
-            commit's queues can be locked in order.
+        rate_limited_claims: the keys of the rate-limited runs that the worker has chosen. They are claimed last, when
+            all the commit's queues can be locked in order.
         stored_starts: the engine's cache of the start times that count toward rate limits, by query and arguments.
         item_errors: a description and the error of each item that failed in `isolated` or `try_apply`. The engine logs
             them.
     """
 
-    damages: tuple[type[Exception], ...] = (UnicodeDecodeError,)
+    corruption_errors: tuple[type[Exception], ...] = (UnicodeDecodeError,)
     """The exception types that reading a damaged row raises."""
-    failures: tuple[type[Exception], ...] = (StoreError,)
+    batch_errors: tuple[type[Exception], ...] = (StoreError,)
     """The exception types that fail the whole batch, and not only the operation that raised them."""
-    rejections: tuple[type[Exception], ...] = ()
-    """The `failures` that are caused by the written data, and not by the state of the database."""
-    is_dry = False
+    data_errors: tuple[type[Exception], ...] = ()
+    """The `batch_errors` that are caused by the written data, and not by the state of the database."""
+    is_dry_run = False
     """Whether this is a dry run or a preview. Nothing is stored, so an operation must have no outside effects."""
     step_queues: object = None
     """The engine's working copy of the queues of limited steps, which it stores before the commit; None if unused."""
@@ -229,22 +230,22 @@ class Transaction(ABC):
     """Whether this transaction has changed the row of a run whose steps may be waiting for a limit."""
     _staged_logs: tuple[LogRow, ...] = ()
 
-    def __init__(self, cache: Cache, now: int) -> None:
+    def __init__(self, cache: RunStateCache, now: int) -> None:
         self.now = now
-        self.replies_since = now - REPLY_KEPT_US
-        # `claimed`, `_rows` and `_undo` hold plain tuples, because every claim or step adds one.
+        self.replies_since = now - REPLY_RETENTION_US
+        # `claimed`, `_new_events` and `_undo_log` hold plain tuples, because every claim or step adds one.
         self.claimed: list[tuple[RunState, list[Event]]] = []
         self._cache = cache
-        self._runs: dict[int, DirtyRun] = {}
+        self._dirty_by_key: dict[int, DirtyRun] = {}
         # The states as they were read from the database, before any change.
-        self._loaded: dict[int, RunState] = {}
-        self._rows: list[tuple[int, Event]] = []  # the new events in order, as (run key, event)
+        self._loaded_by_key: dict[int, RunState] = {}
+        self._new_events: list[tuple[int, Event]] = []  # the new events in order, as (run key, event)
         # The kept changes of requests, by key. These, logs, audit records and replies each have a staged counterpart.
         self._requests: dict[int, RequestState] = {}
         self._logs: list[LogRow] = []
         # The undo log of the staged changes. Each entry has the dirty run, and what to restore in it: its state (None
         # if the run was not dirty yet), its number of events, and `is_rewritten`.
-        self._undo: list[tuple[DirtyRun, RunState | None, int, bool]] = []
+        self._undo_log: list[tuple[DirtyRun, RunState | None, int, bool]] = []
         self._staged_requests: list[RequestState] = []
         self._audit: list[AuditRecord] = []
         self._staged_audit: list[AuditRecord] = []
@@ -252,11 +253,11 @@ class Transaction(ABC):
         self._staged_replies: dict[str, _Reply] = {}
         self.changed_queues: dict[str, bool] = {}
         self.paused_runs: object = None
-        self.rated_claims: list[int] = []
+        self.rate_limited_claims: list[int] = []
         self.stored_starts: dict[tuple[object, ...], list[int]] = {}
         # The dirty runs that are or were in each limit's queue. The inner dictionaries are ordered sets of run keys.
         self._keys_by_queue: dict[str, dict[int, None]] = {}
-        self._has_large = False
+        self._has_large_values = False
         self.item_errors: list[tuple[str, Exception]] = []
 
     # ------------------------------------------------------------------ reading
@@ -269,27 +270,27 @@ class Transaction(ABC):
         Raises:
             RunNotFoundError: no run has that key.
         """
-        dirty = self._runs.get(key)
+        dirty = self._dirty_by_key.get(key)
         state = self._cache.get(key) if dirty is None else dirty.state
         if state is None:
-            state = self._loaded.get(key) or self._load(key)
+            state = self._loaded_by_key.get(key) or self._load(key)
             if state is None:
                 raise RunNotFoundError(str(key))
-            self._loaded[key] = state
+            self._loaded_by_key[key] = state
         elif state.open_requests and not state.requests:
             state = self._with_requests(state, None)
         if request_id is not None and all(request.id != request_id for request in state.requests):
             # A request that this transaction has already changed needs no query.
             changed_requests = [request for request in self._requests.values() if request.id == request_id]
             if changed_requests:
-                state = state.but(requests=(*state.requests, changed_requests[0]))
+                state = state.replace(requests=(*state.requests, changed_requests[0]))
             else:
                 state = self._with_requests(state, request_id)
         return state
 
-    def find_keyed(self, workflow: str, idempotency_key: str) -> RunState | None:
+    def find_by_idempotency_key(self, workflow: str, idempotency_key: str) -> RunState | None:
         """Return the newest run of a workflow with an idempotency key, even one just started; None if there is none."""
-        new_states = (dirty.state for dirty in reversed(self._runs.values()) if dirty.is_new)
+        new_states = (dirty.state for dirty in reversed(self._dirty_by_key.values()) if dirty.is_new)
         match = next(
             (run for run in new_states if (run.workflow, run.idempotency_key) == (workflow, idempotency_key)), None
         )
@@ -330,7 +331,7 @@ class Transaction(ABC):
             for key in sorted(request_by_key)
             if request_by_key[key].is_open or request_by_key[key].id == request_id
         ]
-        return state.but(requests=tuple(requests))
+        return state.replace(requests=tuple(requests))
 
     def requests(self, key: int) -> list[RequestState]:
         """Return every request of a run, including those of this transaction, oldest first."""
@@ -356,7 +357,7 @@ class Transaction(ABC):
         Raises:
             CorruptDatabaseError: a row cannot be read or does not match its checksum, or a number is missing.
         """
-        dirty, state = self._runs.get(key), self.state(key)
+        dirty, state = self._dirty_by_key.get(key), self.state(key)
         first_number = state.chapter
         events = [] if dirty is None else [event for event in dirty.events if event.number >= first_number]
         # A chapter that began in this transaction has no stored events to read.
@@ -376,7 +377,7 @@ class Transaction(ABC):
                 if checksum(run, columns) != stored_checksum or event.number != first + len(events):
                     raise CorruptDatabaseError(f"journal of run {key}", f"record {event.number} is damaged")
                 events.append(event)
-        except self.damages as error:
+        except self.corruption_errors as error:
             # Treat it as damage to this run alone, so that the other runs of the batch continue.
             problem = f"records after number {first + len(events) - 1} cannot be read: {error}"
             raise CorruptDatabaseError(f"journal of run {key}", problem) from error
@@ -388,10 +389,10 @@ class Transaction(ABC):
 
     def execute(self, query: str, *arguments: object) -> None:
         """Execute a named query that writes. A store may send it with its next read, or with the commit."""
-        self.change_many(query, (arguments,))
+        self.execute_many(query, (arguments,))
 
     @abstractmethod
-    def change_many(self, query: str, rows: Iterable[Sequence[object]]) -> None:
+    def execute_many(self, query: str, rows: Iterable[Sequence[object]]) -> None:
         """Execute a named query that writes, once for each row of arguments. It may be deferred as in `execute`."""
 
     def try_execute(self, query: str, *arguments: object) -> bool:
@@ -399,14 +400,14 @@ class Transaction(ABC):
 
         This takes a round trip that no other operation shares, so prefer `execute`.
         """
-        return self.try_each(query, [arguments])[0]
+        return self.try_execute_many(query, [arguments])[0]
 
     @abstractmethod
-    def try_each(self, query: str, rows: Sequence[Sequence[object]]) -> list[bool]:
+    def try_execute_many(self, query: str, rows: Sequence[Sequence[object]]) -> list[bool]:
         """Execute a query for each row of arguments in one round trip, and return whether each changed a row."""
 
     @abstractmethod
-    def expect(self, query: str, *arguments: object) -> None:
+    def expect_read(self, query: str, *arguments: object) -> None:
         """Announce a read that the operation will probably make, so that it can join the next round trip."""
 
     def for_each(self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
@@ -431,13 +432,19 @@ class Transaction(ABC):
     def preload(self, keys: Iterable[int]) -> None:
         """Prefetch the states of the runs with the given keys, unless they are in memory."""
         missing = (
-            (key,) for key in keys if key not in self._runs and key not in self._loaded and not self._cache.get(key)
+            (key,)
+            for key in keys
+            if key not in self._dirty_by_key and key not in self._loaded_by_key and not self._cache.get(key)
         )
         self.prefetch("load_run", missing)
 
     def preload_journals(self, states: Iterable[RunState]) -> None:
         """Prefetch the stored events of those given runs whose journals are short. The runs must be dirty."""
-        short_runs = (run for run in states if run.length <= SHORT_JOURNAL_EVENTS and not self._runs[run.key].is_new)
+        short_runs = (
+            run
+            for run in states
+            if run.chapter_length <= SHORT_JOURNAL_EVENTS and not self._dirty_by_key[run.key].is_new
+        )
         self.prefetch("events_of_run", ((state.key, state.chapter - 1, ALL_ROWS) for state in short_runs))
 
     @abstractmethod
@@ -515,11 +522,11 @@ class Transaction(ABC):
             DuplicateRequestError: an earlier change has used the reply key of `actor`.
             RunError, UsageError: the command is rejected.
         """
-        if request_id is None and isinstance(command, _NAMING):
+        if request_id is None and isinstance(command, _REQUEST_COMMANDS):
             request_id = command.request_id
         if key is not None:
             state = self.state(key, request_id)
-            if isinstance(command, _ABOUT_PEOPLE):
+            if isinstance(command, _ELIGIBILITY_COMMANDS):
                 command = with_eligibility(self.rows, command, state, actor, self.now)
             elif state.parent is not None and isinstance(command, Pause | Resume) and not command.following:
                 # `decide` sees only one run, so it must be given the gate that holds an ancestor, if any.
@@ -532,19 +539,19 @@ class Transaction(ABC):
         # A `Record` normally only appends events. After a crash it also resets `deaths`, which is in the run's row.
         self._stage(decision, state, may_skip_row=type(command) is Record and state is not None and not state.deaths)
         if decision.followups:
-            self._follow(decision)
+            self._apply_followups(decision)
         if decision.events and decision.error is None:
-            record = record_of(self.now, command, decision.state.id, decision.reply, actor, state)
+            record = audit_record_of(self.now, command, decision.state.id, decision.reply, actor, state)
             if record is not None:
                 self._stage_audit(record, actor)
         return decision
 
-    def _follow(self, decision: Decision) -> None:
+    def _apply_followups(self, decision: Decision) -> None:
         """Decide and stage the follow-up commands for a run's parent and children, and theirs in turn."""
         pending = [(decision.state, followup) for followup in decision.followups]
         while pending:
             source, followup = pending.pop(0)
-            for target_key in self._targets(source, followup.target):
+            for target_key in self._followup_targets(source, followup.target):
                 state = self.state(target_key)
                 target_decision = decide(state, followup.command, self.now)
                 self._stage(target_decision, state)
@@ -578,10 +585,10 @@ class Transaction(ABC):
         self._staged_audit.append(record)
         # One operation may stage several records. Only the first checks and stores the key.
         if actor is not None and actor.reply_key is not None and actor.reply_key not in self._staged_replies:
-            self.check_reply(actor)
+            self.check_reply_key(actor)
             self._staged_replies[actor.reply_key] = _Reply(actor.reply_digest, created_run or record.run)
 
-    def check_reply(self, actor: Acting | None) -> None:
+    def check_reply_key(self, actor: Acting | None) -> None:
         """Check that no earlier change has used the actor's reply key, if the actor has one.
 
         Raises:
@@ -590,11 +597,11 @@ class Transaction(ABC):
         key = None if actor is None else actor.reply_key
         if key is None:
             return
-        self.expect("find_reply", key, self.replies_since)
+        self.expect_read("find_reply", key, self.replies_since)
         if key in self._replies or self.rows("find_reply", key, self.replies_since):
             raise DuplicateRequestError(key)
 
-    def _targets(self, source: RunState, target: str) -> list[int]:
+    def _followup_targets(self, source: RunState, target: str) -> list[int]:
         """Return the keys of the runs that a follow-up is for: the ``parent``, or all unfinished ``children``."""
         if target == "parent":
             return [] if source.parent is None else [source.parent]
@@ -602,7 +609,7 @@ class Transaction(ABC):
         self.preload(stored_keys)
         # The children may pass the command on to their own children.
         self.prefetch("children", ((key,) for key in stored_keys))
-        dirty_keys = [dirty.state.key for dirty in self._runs.values() if dirty.state.parent == source.key]
+        dirty_keys = [dirty.state.key for dirty in self._dirty_by_key.values() if dirty.state.parent == source.key]
         return [key for key in dict.fromkeys((*stored_keys, *dirty_keys)) if not self.state(key).is_final]
 
     def _stage(self, decision: Decision, before: RunState | None, may_skip_row: bool = False) -> None:
@@ -615,18 +622,18 @@ class Transaction(ABC):
         """
         state, events = decision.state, decision.events
         key = state.key
-        dirty = self._runs.get(key)
+        dirty = self._dirty_by_key.get(key)
         if dirty is None:
             # The run is new if this decision has all of its events.
-            dirty = self._runs[key] = DirtyRun(state, before, state.event == len(events))
-            self._undo.append((dirty, None, 0, False))
+            dirty = self._dirty_by_key[key] = DirtyRun(state, before, state.event == len(events))
+            self._undo_log.append((dirty, None, 0, False))
         else:
-            self._undo.append((dirty, dirty.state, len(dirty.events), dirty.is_rewritten))
+            self._undo_log.append((dirty, dirty.state, len(dirty.events), dirty.has_changed_row))
             dirty.state = state
         # Even a step's record changes the row if it adds spending (which is stored in `policy`) or changes `retrying`.
         skips_row = may_skip_row and before and state.policy is before.policy and state.retrying == before.retrying
         if not skips_row:
-            dirty.is_rewritten = True
+            dirty.has_changed_row = True
             if state.format >= STEP_LIMITS:
                 self.may_affect_step_waits = True
             former_queue = None if before is None else before.line
@@ -634,9 +641,9 @@ class Transaction(ABC):
                 self._stage_queues(state, former_queue, is_new=before is None)
         for event in events:
             dirty.events.append(event)
-            self._rows.append((key, event))
+            self._new_events.append((key, event))
             if has_large_value(event.value):
-                self._has_large = True
+                self._has_large_values = True
         if decision.requests:
             self._stage_requests(decision.requests)
         if not skips_row and state.ended_at is not None:
@@ -663,8 +670,8 @@ class Transaction(ABC):
     def _stage_requests(self, requests: Sequence[RequestState]) -> None:
         self._staged_requests.extend(requests)
         for request in requests:
-            if has_large_value(request.answer) or type(request.payload) is WithFiles:
-                self._has_large = True
+            if has_large_value(request.answer) or type(request.payload) is PayloadWithFiles:
+                self._has_large_values = True
 
     def try_apply(self, key: int, command: Command) -> bool:
         """Apply a command to one run of many, and return whether that succeeded.
@@ -677,7 +684,7 @@ class Transaction(ABC):
         except Exception as error:  # noqa: BLE001 - one run must not keep the others waiting
             self._drop_item(f"cannot apply {type(command).__name__} to the run in row {key}", error)
             return False
-        self.keep()
+        self.keep_staged()
         return True
 
     @contextmanager
@@ -687,51 +694,51 @@ class Transaction(ABC):
         Earlier staged changes are kept first. If the block raises, its staged changes are discarded, and an unexpected
         error is logged with `problem` as the message. Only an error that `fails_whole_batch` is raised.
         """
-        self.keep()
+        self.keep_staged()
         try:
             yield
         except Exception as error:  # noqa: BLE001 - one item must not keep the others waiting
             self._drop_item(problem, error)
         else:
-            self.keep()
+            self.keep_staged()
 
     def fails_whole_batch(self, error: Exception) -> bool:
         """Return whether an error must fail the batch. Damaged data fails only the item that reads it."""
-        return isinstance(error, self.failures) and not isinstance(error, CorruptDatabaseError)
+        return isinstance(error, self.batch_errors) and not isinstance(error, CorruptDatabaseError)
 
     def _drop_item(self, problem: str, error: Exception) -> None:
         """Discard the staged changes of a failed item, and note its error unless that is an ordinary rejection."""
         if self.fails_whole_batch(error):
             raise error
-        self.drop()
+        self.drop_staged()
         if not is_refusal(error):
             self.item_errors.append((problem, error))
 
     def log(self, row: LogRow) -> None:
-        """Add a line to a run's log. The line is not staged, so `drop` does not discard it."""
+        """Add a line to a run's log. The line is not staged, so `drop_staged` does not discard it."""
         self._logs.append(row)
 
-    def annotate(self, request: RequestState, message: str | None) -> None:
+    def set_request_message(self, request: RequestState, message: str | None) -> None:
         """Stage a new `message` for a closed request.
 
         The caller must also add an event or a log line, because a changed request alone does not count for `has_rows`.
         """
         self._staged_requests.append(request := request._replace(message=message))
-        if (dirty := self._runs.get(request.run)) is not None:
+        if (dirty := self._dirty_by_key.get(request.run)) is not None:
             # The run's state may hold its own copy of the request.
             requests = tuple(request if other.key == request.key else other for other in dirty.state.requests)
-            self._stage(Decision(dirty.state.but(requests=requests), []), dirty.state, may_skip_row=True)
+            self._stage(Decision(dirty.state.replace(requests=requests), []), dirty.state, may_skip_row=True)
 
     def run(self, operation: Operation) -> None:
         """Run an operation, and set its `result` or `error`. If it is rejected, discard its staged changes."""
         operation.error = operation.result = None  # an earlier try of the batch may have set them
         try:
             operation.result = operation.run(self)
-            self.keep()
-        except self.failures:
+            self.keep_staged()
+        except self.batch_errors:
             raise
         except Exception as error:  # noqa: BLE001 - one operation's error must not fail its whole batch
-            self.drop()
+            self.drop_staged()
             operation.error = error
 
     def run_grouped(self, operations: Iterable[Operation]) -> None:
@@ -747,9 +754,9 @@ class Transaction(ABC):
             for member, outcome in zip(group, call.result or [call.error] * len(group), strict=True):
                 member.result, member.error = (None, outcome) if isinstance(outcome, Exception) else (outcome, None)
 
-    def keep(self) -> None:
-        """Make the staged changes part of the transaction, so that `drop` no longer discards them."""
-        self._undo.clear()
+    def keep_staged(self) -> None:
+        """Make the staged changes part of the transaction, so that `drop_staged` no longer discards them."""
+        self._undo_log.clear()
         if self._staged_logs:
             self._logs += self._staged_logs
             self._staged_logs = ()
@@ -762,52 +769,52 @@ class Transaction(ABC):
             self._replies.update(self._staged_replies)
             self._staged_audit, self._staged_replies = [], {}
 
-    def drop(self) -> None:
-        """Discard the changes that were staged since the last `keep`. This does not undo SQL from `execute`."""
-        while self._undo:
-            dirty, state, event_count, is_rewritten = self._undo.pop()
+    def drop_staged(self) -> None:
+        """Discard the changes that were staged since the last `keep_staged`. This does not undo SQL from `execute`."""
+        while self._undo_log:
+            dirty, state, event_count, is_rewritten = self._undo_log.pop()
             # Changes are undone newest first, so this change's events are the last ones in the list.
-            del self._rows[len(self._rows) - len(dirty.events) + event_count :]
+            del self._new_events[len(self._new_events) - len(dirty.events) + event_count :]
             del dirty.events[event_count:]
             if state is None:
-                del self._runs[dirty.state.key]
+                del self._dirty_by_key[dirty.state.key]
             else:
-                dirty.state, dirty.is_rewritten = state, is_rewritten
+                dirty.state, dirty.has_changed_row = state, is_rewritten
         self._staged_requests, self._staged_audit, self._staged_replies = [], [], {}
         self._staged_logs = ()
 
     @property
-    def altered(self) -> Iterable[DirtyRun]:
+    def dirty_runs(self) -> Iterable[DirtyRun]:
         """The runs that the transaction has changed so far."""
-        return self._runs.values()
+        return self._dirty_by_key.values()
 
     def dirty_runs_in_queues(self, *queues: str) -> list[DirtyRun]:
         """Return the runs with changed rows that are or were in any of the given queues of limits."""
         keys = {key: None for queue in queues for key in self._keys_by_queue.get(queue, ())}
-        return [self._runs[key] for key in keys if key in self._runs]
+        return [self._dirty_by_key[key] for key in keys if key in self._dirty_by_key]
 
     def has_rows(self) -> bool:
         """Return whether there are events, log lines or audit records to write. No other change is written alone."""
-        return bool(self._rows or self._logs or self._audit)
+        return bool(self._new_events or self._logs or self._audit)
 
     # ------------------------------------------------------------- large values
 
-    def _write_large(self) -> None:
+    def _write_large_values(self) -> None:
         """Store the large values and files of the new events and changed requests, and record which runs use them."""
-        texts = [(run, event.value) for run, event in self._rows]
+        texts = [(run, event.value) for run, event in self._new_events]
         texts += [(request.run, request.answer) for request in self._requests.values()]
         # The keys are (digest, run key). The data is None if the text only refers to a value that is already stored.
         data_by_use = {
-            (large.digest, run): _data_of(text) for run, text in texts if text and (large := large_value_in(text))
+            (large.digest, run): _attached_data(text) for run, text in texts if text and (large := large_value_in(text))
         }
         for request in self._requests.values():
-            if isinstance(request.payload, WithFiles):
+            if isinstance(request.payload, PayloadWithFiles):
                 data_by_use |= {(digest, request.run): data for digest, data in request.payload.contents.items()}
         # Every process takes these locks in sorted order, which avoids deadlocks.
         self.lock(*sorted({f"value {digest}" for digest, _ in data_by_use}))
         self.prefetch("find_value", ((digest,) for (digest, _), data in data_by_use.items() if data is not None))
         for digest, run in sorted(data_by_use):
-            self._use(run, digest, data_by_use[digest, run])
+            self._add_use(run, digest, data_by_use[digest, run])
 
     def use_value(self, holder: int, text: str) -> None:
         """Store the large value in a record's text, if it has one, and keep it for as long as `holder` exists.
@@ -815,26 +822,26 @@ class Transaction(ABC):
         Other transactions that add or remove a use of the same value wait until this one ends.
         """
         if (large := large_value_in(text)) is not None:
-            self._use(holder, large.digest, _data_of(text))
+            self._add_use(holder, large.digest, _attached_data(text))
 
-    def _use(self, holder: int, digest: str, data: bytes | None) -> None:
+    def _add_use(self, holder: int, digest: str, data: bytes | None) -> None:
         """Record that a holder uses a large value. Store `data` first, if it is given and not stored yet."""
         self.lock(f"value {digest}")
-        self.expect("find_value", digest)
+        self.expect_read("find_value", digest)
         if data is not None and not self.rows("find_value", digest):
             # Even empty data gets a part 0, which is the row that ``find_value`` looks for.
             for number, start in enumerate(range(0, len(data) or 1, _PART_BYTES)):
                 self.execute("add_value", digest, number, data[start : start + _PART_BYTES])
         self.execute("use_value", holder, digest)
 
-    def release_holders(self, holders: Sequence[int]) -> None:
+    def release_values_of(self, holders: Sequence[int]) -> None:
         """Remove all uses of large values by the given holders, and delete the values that nobody else uses."""
         self.prefetch("uses_of", ((holder,) for holder in holders))
         uses = [(holder, digest) for holder in holders for (digest,) in self.rows("uses_of", holder)]
-        self.change_many("delete_use", uses)
-        self.release_values({digest for _, digest in uses})
+        self.execute_many("delete_use", uses)
+        self.delete_unused_values({digest for _, digest in uses})
 
-    def release_values(self, digests: Iterable[str]) -> None:
+    def delete_unused_values(self, digests: Iterable[str]) -> None:
         """Delete each of the given large values that no longer has a holder."""
         for digest in sorted(digests):
             self.lock(f"value {digest}")
@@ -843,22 +850,22 @@ class Transaction(ABC):
     def _write_audit(self) -> ChainLink:
         """Append the audit records to the hash chain of the audit log, and return the chain's new end."""
         newest = next(iter(self.rows("newest_audit", 1)), (0, ""))
-        return append_to_chain(self.change_many, self._audit, ChainLink._make(newest))
+        return append_to_chain(self.execute_many, self._audit, ChainLink._make(newest))
 
     def committed(self) -> dict[int, Change]:
         """Return the change of each run, by key. Called once, after the commit has succeeded."""
-        return {key: made_of(Change, (dirty.state, dirty.events)) for key, dirty in self._runs.items()}
+        return {key: new_named_tuple(Change, (dirty.state, dirty.events)) for key, dirty in self._dirty_by_key.items()}
 
     def claimed_runs(self) -> list[tuple[RunState, list[Event]]]:
         """Return the claimed runs with their final states and events. A later operation may have changed them."""
         runs = []
         for claimed, events in self.claimed:
-            dirty = self._runs[claimed.key]
+            dirty = self._dirty_by_key[claimed.key]
             if dirty.state is not claimed:
                 events = [*events, *(event for event in dirty.events if event.number > claimed.event)]
             runs.append((dirty.state, events))
         return runs
 
-    def states(self) -> Iterator[RunState]:
+    def dirty_states(self) -> Iterator[RunState]:
         """Iterate over the current states of the runs that this transaction has changed."""
-        return map(attrgetter("state"), self._runs.values())
+        return map(attrgetter("state"), self._dirty_by_key.values())

@@ -26,10 +26,10 @@ T = TypeVar("T")
 Item = TypeVar("Item")
 
 
-class _Awaited(Operation):
+class _AwaitedOperation(Operation):
     """An operation that passes its outcome to the future that `Writer.execute` awaits."""
 
-    __slots__ = ("_at_once", "_do", "_future", "_is_pure", "force_sync")
+    __slots__ = ("_function", "_future", "_is_pure", "_on_durable", "force_sync")
 
     def __init__(
         self,
@@ -39,7 +39,7 @@ class _Awaited(Operation):
         future: asyncio.Future[Any],
         is_pure: bool,
     ) -> None:
-        self._do, self.force_sync, self._at_once, self._future = function, force_sync, on_durable, future
+        self._function, self.force_sync, self._on_durable, self._future = function, force_sync, on_durable, future
         self._is_pure = is_pure
 
     @property
@@ -47,12 +47,12 @@ class _Awaited(Operation):
         return self if self._is_pure else None
 
     def run(self, transaction: Transaction) -> Any:
-        return self._do(transaction)
+        return self._function(transaction)
 
     def finished(self) -> None:
         error, future = self.error, self._future
-        if error is None and self._at_once is not None:
-            self._at_once(self.result)
+        if error is None and self._on_durable is not None:
+            self._on_durable(self.result)
         if future.cancelled():
             return
         if error is not None:
@@ -61,20 +61,20 @@ class _Awaited(Operation):
             future.set_result(self.result)
 
 
-_QUICK_COMMIT_S = 0.0025
+_MAX_BLOCKING_S = 0.0025
 """How long a commit may block the event loop."""
-_SMALL = 4
+_OPERATIONS_PER_UNIT = 4
 """The unit in which commits are timed: this many operations take about as long as the sync to disk."""
-_WORTH_A_SYNC = 32
+_MIN_PART_OPERATIONS = 32
 """A long queue is committed on the loop in parts only if each part has at least this many operations."""
-_LEAST_S = 0.000_01
+_MIN_COMMIT_S = 0.000_01
 """A lower bound for the measured time of a commit, which is zero before the first one."""
-_MANY_CLAIMS = 16
+_BACKLOG_CLAIMS = 16
 """A commit that claims this many runs indicates that the worker is draining a backlog."""
-_HEAD_START_S = 0.008
+_MAX_SEND_WAIT_S = 0.008
 """The longest time that the loop blocks to let the next commit be sent, while a worker drains a backlog."""
-_GIVE_WAY_S = 0.02
-"""How long `Writer.give_way` delays commits."""
+_BACKOFF_S = 0.02
+"""How long `Writer.back_off` delays commits."""
 
 
 class Writer:
@@ -88,7 +88,7 @@ class Writer:
     Attributes:
         round: counts the batches that were sent. An operation that was queued in the current round is still in the
             queue.
-        is_giving_way: whether commits are being delayed after a call of `give_way`.
+        is_backing_off: whether commits are being delayed after a call of `back_off`.
         errors: the log of the engine's background work. It gets the errors of all operations that are not awaited.
     """
 
@@ -97,17 +97,17 @@ class Writer:
         self._loop = asyncio.get_running_loop()
         self._on_commit = on_commit
         self._queue: list[Operation] = []
-        self._scheduled = False
+        self._is_flush_scheduled = False
         self._in_flight = 0
-        # The moving average of the time that a commit takes for each `_SMALL` operations.
-        self._commit_s = 0.0
+        # The moving average of the time that a commit takes for each `_OPERATIONS_PER_UNIT` operations.
+        self._average_commit_s = 0.0
         self.thread = thread
-        self._stopping = False
+        self._is_closed = False
         self._idle: asyncio.Future[None] | None = None
         self.errors = ErrorLog()
         self.round = 0
-        self._has_large = False
-        self.is_giving_way = False
+        self._needs_thread = False
+        self.is_backing_off = False
 
     @property
     def is_idle(self) -> bool:
@@ -115,7 +115,7 @@ class Writer:
         return not self._queue and not self._in_flight
 
     @property
-    def is_settled(self) -> bool:
+    def is_between_commits(self) -> bool:
         """Whether no batch is being committed."""
         return not self._in_flight
 
@@ -141,7 +141,7 @@ class Writer:
         Raises:
             EngineClosedError: the writer is closed.
         """
-        if self._stopping:
+        if self._is_closed:
             raise EngineClosedError()
         self._queue.append(operation)
         if lazy:
@@ -151,22 +151,22 @@ class Writer:
 
     def expect_large(self) -> None:
         """Commit the current round on the writer thread, because an operation in it has a large value or is slow."""
-        self._has_large = True
+        self._needs_thread = True
 
-    def give_way(self) -> None:
+    def back_off(self) -> None:
         """Delay commits for a moment, so that other processes get SQLite's write lock.
 
         An operation with `force_sync` (a start or a person's decision) is still committed at once, with its batch.
         """
-        if not self.is_giving_way:
-            self.is_giving_way = True
-            self._loop.call_later(_GIVE_WAY_S, self._stop_giving_way)
+        if not self.is_backing_off:
+            self.is_backing_off = True
+            self._loop.call_later(_BACKOFF_S, self._end_backoff)
 
-    def _stop_giving_way(self) -> None:
-        self.is_giving_way = False
+    def _end_backoff(self) -> None:
+        self.is_backing_off = False
         self._schedule()
 
-    def put_quietly(self, function: Callable[[Transaction], Any]) -> None:
+    def execute_nowait(self, function: Callable[[Transaction], Any]) -> None:
         """Queue a function to run in a transaction, without waiting for it. It is dropped if the writer is closed."""
         with suppress(EngineClosedError):
             self.put(FunctionOperation(function))
@@ -181,8 +181,8 @@ class Writer:
 
     def _schedule(self) -> None:
         """Arrange one call of `_flush` at the end of this iteration of the loop, if anything is queued."""
-        if self._queue and not self._scheduled:
-            self._scheduled = True
+        if self._queue and not self._is_flush_scheduled:
+            self._is_flush_scheduled = True
             self._loop.call_soon(self._flush)
 
     async def execute(
@@ -207,7 +207,7 @@ class Writer:
             OSProtocolError: the operation was rejected, or the database failed.
         """
         future: asyncio.Future[Any] = self._loop.create_future()
-        self.put(_Awaited(run, force_sync, on_durable, future, is_pure))
+        self.put(_AwaitedOperation(run, force_sync, on_durable, future, is_pure))
         result: T = await future
         return result
 
@@ -226,21 +226,21 @@ class Writer:
 
     def _flush(self) -> None:
         """Commit the queued operations: on the event loop if that will be quick, and otherwise on the writer thread."""
-        self._scheduled = False
+        self._is_flush_scheduled = False
         if not self._queue or self._in_flight:
             return  # the queue is sent when the batch in flight returns
-        if self.is_giving_way and not any(operation.force_sync for operation in self._queue):
+        if self.is_backing_off and not any(operation.force_sync for operation in self._queue):
             return
         self.round += 1
-        if self._has_large:
-            self._has_large = False
+        if self._needs_thread:
+            self._needs_thread = False
             batch, self._queue = self._queue, []
             self._commit_on_thread(batch, self._store.commit)  # untimed, or it would distort the average
             return
         # Estimate how many operations can be committed without blocking the loop for too long. If not all of them fit,
         # the rest follow in the loop's next iteration.
-        capacity = int(_SMALL * _QUICK_COMMIT_S / max(self._commit_s, _LEAST_S))
-        if capacity >= min(len(self._queue), _WORTH_A_SYNC) and self._store.lock.acquire(blocking=False):
+        capacity = int(_OPERATIONS_PER_UNIT * _MAX_BLOCKING_S / max(self._average_commit_s, _MIN_COMMIT_S))
+        if capacity >= min(len(self._queue), _MIN_PART_OPERATIONS) and self._store.lock.acquire(blocking=False):
             batch, self._queue = self._queue[:capacity], self._queue[capacity:]
             try:
                 committed = self._timed_commit(batch) if self._store.begin_at_once(batch) else None
@@ -259,7 +259,9 @@ class Writer:
         started_s = loop_s(self._loop)
         committed = self._store.commit(batch)
         # This is a moving average, so that a slow disk moves the work to the thread, but one slow sync does not.
-        self._commit_s = 0.8 * self._commit_s + 0.2 * (loop_s(self._loop) - started_s) / max(1, len(batch) / _SMALL)
+        self._average_commit_s = 0.8 * self._average_commit_s + 0.2 * (loop_s(self._loop) - started_s) / max(
+            1, len(batch) / _OPERATIONS_PER_UNIT
+        )
         return committed
 
     def _finish(self, batch: CommitBatch) -> None:
@@ -270,7 +272,11 @@ class Writer:
             self.errors.report("cannot handle a commit", error)
         for operation in batch.operations:
             # An awaited operation raises its error in the caller, and an ordinary rejection is not worth logging.
-            if operation.error is not None and not isinstance(operation, _Awaited) and not is_refusal(operation.error):
+            if (
+                operation.error is not None
+                and not isinstance(operation, _AwaitedOperation)
+                and not is_refusal(operation.error)
+            ):
                 self.errors.report("cannot store a change", operation.error)
             try:
                 operation.finished()
@@ -298,19 +304,19 @@ class Writer:
             with self._store.lock:
                 return commit_batch(batch)
 
-        self.thread.do(commit, self._on_thread_done)
+        self.thread.submit(commit, self._on_thread_done)
 
     def _on_thread_done(self, batch: CommitBatch) -> None:
         self._in_flight -= 1
         self._schedule()  # send what was queued meanwhile before what the callbacks queue
         self._finish(batch)
-        if len(batch.claimed) >= _MANY_CLAIMS and self._queue and not self._store.is_local:
+        if len(batch.claimed) >= _BACKLOG_CLAIMS and self._queue and not self._store.is_local:
             # Block the loop, so that the next commit gets the GIL until it is sent. The server then writes that commit
             # while the claimed runs execute here.
-            self._store.wait_until_sending(self._flush, _HEAD_START_S)
+            self._store.wait_until_sending(self._flush, _MAX_SEND_WAIT_S)
 
     async def close(self) -> None:
         """Commit what is queued and end the thread."""
         await self.drain()
-        self._stopping = True
+        self._is_closed = True
         await self.thread.close()

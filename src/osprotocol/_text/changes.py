@@ -10,13 +10,13 @@ from typing import Any, Final, NamedTuple
 
 from osprotocol._text.facts import amounts_in, humanized, is_amount, number_text
 from osprotocol._text.numbers import unambiguous
-from osprotocol._values.attachments import attachment_of, described
+from osprotocol._values.attachments import attachment_of, with_documents_described
 from osprotocol._values.edits.computed_fields import PENDING
 from osprotocol._values.edits.unchanged_parts import paired_items
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import encode
 from osprotocol._values.redaction import MASK, redact, redact_text
-from osprotocol._values.schemas.reader import DECIMAL, OTHER_NAMES, schemas_at
+from osprotocol._values.schemas.reader import DECIMAL, OTHER_NAMES, branches_at
 from osprotocol.protocol.request import Request
 
 _ABSENT: Final = object()
@@ -76,7 +76,7 @@ def _normalized(value: Any, schema: Mapping[str, Any], path: Path) -> Any:
     """Return a value with its sets sorted and each field under its name in the schema."""
     if not isinstance(value, dict | list):
         return value
-    branches = schemas_at(schema, path)
+    branches = branches_at(schema, path)
     if isinstance(value, list):
         items = [_normalized(item, schema, (*path, index)) for index, item in enumerate(value)]
         return sorted(items, key=canonical) if any(one.get("uniqueItems") for one in branches) else items
@@ -138,12 +138,12 @@ def _text_at(value: Any, path: Path | None, schema: Mapping[str, Any] | None) ->
     name = str(path[-1]) if path else ""
     if isinstance(holder, dict) and (money := amounts_in(holder, None).get(name)):
         return money
-    value = described(value)
+    value = with_documents_described(value)
     if value is None or isinstance(value, bool):
         return "(none)" if value is None else "Yes" if value else "No"
     if number := number_text(name, value, None):
         return number
-    if isinstance(value, str) and any(DECIMAL in one for one in schemas_at(schema or {}, path)):
+    if isinstance(value, str) and any(DECIMAL in one for one in branches_at(schema or {}, path)):
         value = unambiguous(value)
     is_plain = isinstance(value, str) and value == " ".join(value.split()) != ""
     return value if is_plain else encode(value)

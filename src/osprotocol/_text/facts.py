@@ -9,7 +9,7 @@ from itertools import islice
 from typing import Any, Final
 
 from osprotocol._text.numbers import Mark, shown_to
-from osprotocol._values.attachments import describe
+from osprotocol._values.attachments import describe_document
 from osprotocol._values.json import encode
 from osprotocol._values.redaction import is_secret_field, redact_text
 
@@ -110,7 +110,7 @@ def _is_in(text: str, said: str) -> bool:
 
 def _leaves(value: Any, mark: Mark, name: str = "") -> Iterator[tuple[str, str]]:
     """Yield each part that fits in a line, with its name; the text is "" if there is nothing to show."""
-    if (line := describe(value)) is not None:
+    if (line := describe_document(value)) is not None:
         yield name, _text(line, "", mark)
     elif isinstance(value, Mapping):
         money = amounts_in(value, mark)

@@ -17,7 +17,7 @@ from pydantic.json_schema import GenerateJsonSchema
 from osprotocol._foundation import limits
 from osprotocol._values.json import encode
 from osprotocol._values.redaction import MASK, is_declared_secret, is_secret_field, redact_text
-from osprotocol._values.schemas.reader import child_branches, schemas_at, types_of
+from osprotocol._values.schemas.reader import branches_at, child_branches, types_of
 from osprotocol.errors import InvalidOptionError
 
 _FIELD = re.compile(r"[^\W\d]\w*(?:\.\w+|\[[^\[\]]+\])*")
@@ -110,7 +110,7 @@ def _resolve_field(option: str, text: str, parameters: Sequence[Parameter], type
         raise InvalidOptionError(option, f"{{{text}}} names no argument; {has}")
     schemas = _schemas_of(types.get(first, Any))
     for root in schemas:
-        found = schemas_at(root)
+        found = branches_at(root)
         is_secret = is_declared_secret(found)
         for part in rest:
             items = child_branches(found, int(part), root) if _INDEX.fullmatch(part) else []

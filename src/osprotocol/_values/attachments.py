@@ -2,8 +2,8 @@
 
 In a payload's JSON, a `Link` is an object with the key ``$link``, and a `File` is an object with the key ``$file``. A
 stored file has only its name, media type, size and SHA-256 digest there. Its content is stored separately as a large
-value under that digest, so the payload stays small. Until then, the content travels beside the JSON in a `WithFiles`.
-In an HTTP request it is embedded instead, as base64 in the field ``data``.
+value under that digest, so the payload stays small. Until then, the content travels beside the JSON in a
+`PayloadWithFiles`. In an HTTP request it is embedded instead, as base64 in the field ``data``.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from osprotocol.documents import FILE, LINK, File, Link, contents_in
 from osprotocol.errors import InvalidValueError
 
 _DIGEST: Final = re.compile("[0-9a-f]{64}")
-_NOT_IN_NAMES: Final = re.compile(r'[\\/:*?"<>|\x00-\x1f]')
+_UNSAFE_NAME_CHARACTERS: Final = re.compile(r'[\\/:*?"<>|\x00-\x1f]')
 """Matches the characters that some file system does not allow in a name."""
 _FILE_FIELDS: Final = {FILE: str, "type": str, "size": int, "sha256": str}
 """The keys of a stored file with their types, in the order of the fields of `Attachment`."""
@@ -40,7 +40,7 @@ class Attachment(NamedTuple):
     sha256: str
 
     @property
-    def size_in_words(self) -> str:
+    def display_size(self) -> str:
         """The size for display, such as ``1.2 MB``."""
         if self.size < 1_000:
             return f"{self.size} byte{'s' * (self.size != 1)}"
@@ -49,10 +49,10 @@ class Attachment(NamedTuple):
     @property
     def safe_name(self) -> str:
         """A name to save the file under: not a path, not hidden, and with no character that disguises the extension."""
-        return _NOT_IN_NAMES.sub("_", strip_invisible(self.name)).strip(". ") or "file"
+        return _UNSAFE_NAME_CHARACTERS.sub("_", strip_invisible(self.name)).strip(". ") or "file"
 
 
-class WithFiles(str):
+class PayloadWithFiles(str):
     """The JSON of a payload, with the contents of its files attached.
 
     String operations return a plain `str`, and so drop the contents.
@@ -69,14 +69,14 @@ def with_files(text: str, contents: Mapping[str, bytes | None]) -> str:
     """Return a payload's JSON with file contents attached, or the text itself if there are no contents."""
     if not contents:
         return text
-    payload = WithFiles(text)
+    payload = PayloadWithFiles(text)
     payload.contents = contents
     return payload
 
 
 def contents_of(text: str | None) -> dict[str, bytes]:
     """Return the file contents attached to a payload's JSON by digest, except those that the store already has."""
-    contents = text.contents if isinstance(text, WithFiles) else {}
+    contents = text.contents if isinstance(text, PayloadWithFiles) else {}
     return {digest: data for digest, data in contents.items() if data is not None}
 
 
@@ -101,26 +101,26 @@ def link_of(value: Any) -> Link | None:
         return None
 
 
-def replaced(value: Any, replace: Callable[[dict[str, Any]], Any]) -> Any:
+def replace_documents(value: Any, replace: Callable[[dict[str, Any]], Any]) -> Any:
     """Return a copy of JSON data in which files and links are replaced.
 
     `replace` is called with each object that has the key ``$file`` or ``$link``, valid or not. It returns the
     replacement, or None to keep the object and search inside it.
     """
     if type(value) is list:
-        return [replaced(item, replace) for item in value]
+        return [replace_documents(item, replace) for item in value]
     if type(value) is not dict:
         return value
     if (FILE in value or LINK in value) and (replacement := replace(value)) is not None:
         return replacement
-    return {name: replaced(field, replace) for name, field in value.items()}
+    return {name: replace_documents(field, replace) for name, field in value.items()}
 
 
 def attachments_in(value: Any) -> list[Attachment]:
     """Return the distinct files in JSON data, in order of appearance."""
     seen: dict[Attachment | None, None] = {}
     # This only visits the objects, because the callback returns None. The dict serves as an ordered set.
-    replaced(value, lambda part: seen.setdefault(attachment_of(part)))
+    replace_documents(value, lambda part: seen.setdefault(attachment_of(part)))
     return [attachment for attachment in seen if attachment is not None]
 
 
@@ -129,27 +129,29 @@ def digests_in(text: str | None) -> set[str]:
     return {attachment.sha256 for attachment in attachments_in(decode(text))} if text and FILE in text else set()
 
 
-def has_other_files(edited: Any, original: Any) -> bool:
+def adds_files(edited: Any, original: Any) -> bool:
     """Return whether an edited payload has a file, with or without content, that the original payload lacks."""
 
     def files_in(value: Any) -> list[dict[str, Any]]:
         files: list[dict[str, Any]] = []
-        replaced(value, lambda part: files.append(part) if FILE in part and part.keys() & {"sha256", "data"} else None)
+        replace_documents(
+            value, lambda part: files.append(part) if FILE in part and part.keys() & {"sha256", "data"} else None
+        )
         return files
 
     original_files = files_in(original)
     return any(file not in original_files for file in files_in(edited))
 
 
-def described(value: Any) -> Any:
+def with_documents_described(value: Any) -> Any:
     """Return a copy of JSON data with each file and link replaced by a one-line description."""
-    return replaced(value, describe)
+    return replace_documents(value, describe_document)
 
 
-def describe(value: Any) -> str | None:
+def describe_document(value: Any) -> str | None:
     """Describe a file or a link in one line; return None for any other JSON value."""
     if (file := attachment_of(value)) is not None:
-        return f"{file.name} ({file.type}, {file.size_in_words})"
+        return f"{file.name} ({file.type}, {file.display_size})"
     if (link := link_of(value)) is not None:
         return link.url if link.label is None else f"{link.url} ({link.label})"
     return None
@@ -161,7 +163,7 @@ def file_of(value: Any, contents: Mapping[str, bytes]) -> File | None:
     return File(contents[file.sha256], file.name, file.type) if file and file.sha256 in contents else None
 
 
-def inline(text: str) -> Any:
+def embed_contents(text: str) -> Any:
     """Parse a payload's JSON and embed its attached file contents, so that the data can be sent to a server."""
     contents = contents_of(text)
 
@@ -169,13 +171,13 @@ def inline(text: str) -> Any:
         file = file_of(part, contents)
         return None if file is None else file.to_json()
 
-    return replaced(decode(text), with_content)
+    return replace_documents(decode(text), with_content)
 
 
-def detach(value: Any, contents: dict[str, bytes]) -> Any:
+def extract_contents(value: Any, contents: dict[str, bytes]) -> Any:
     """Move the embedded file contents of incoming JSON data into `contents`, and return the data without them.
 
-    This reverses `inline`.
+    This reverses `embed_contents`.
 
     Raises:
         InvalidValueError: a file is not valid.
@@ -192,4 +194,4 @@ def detach(value: Any, contents: dict[str, bytes]) -> Any:
         with contents_in(contents):
             return file.to_json()
 
-    return replaced(value, without_content)
+    return replace_documents(value, without_content)

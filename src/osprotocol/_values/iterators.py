@@ -1,9 +1,9 @@
 """Reads iterators that may be endless, in bounded memory.
 
 A step may return a generator, whose items must be collected before they can be stored. ``list(generator)`` would
-exhaust the memory if the generator never ends. `Allowance.drain` reads in batches instead, holds the items compressed
-where it can, and raises as soon as a size limit is exceeded. `serialization/codec.py` makes one `Allowance` for each
-value.
+exhaust the memory if the generator never ends. `IteratorBudget.drain` reads in batches instead, holds the items
+compressed where it can, and raises as soon as a size limit is exceeded. `serialization/codec.py` makes one
+`IteratorBudget` for each value.
 
 The *kind* of a class, such as "atom" (immutable, without parts) or "record" (a model or dataclass), is defined in
 `inspection/kinds.py`.
@@ -26,7 +26,7 @@ from uuid import UUID
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
 from osprotocol._foundation import limits
-from osprotocol._values.inspection.columns import Table, address, flat, without_collections
+from osprotocol._values.inspection.columns import DictTable, flatten, object_id, with_gc_paused
 from osprotocol._values.inspection.kinds import (
     SCALARS,
     attributes_of,
@@ -36,18 +36,18 @@ from osprotocol._values.inspection.kinds import (
     parts_of,
     set_attribute,
 )
-from osprotocol._values.inspection.traversal import PLAIN, classes_in, levels_of
+from osprotocol._values.inspection.traversal import JSON_CLASSES, classes_in, levels_of
 from osprotocol.errors import LimitExceededError
 
-_BATCH_ITEMS: Final = 4_096
+_MAX_BATCH_ITEMS: Final = 4_096
 """The most items that are read between two checks of the limits."""
-_BATCH_BYTES: Final = 65_536
+_TARGET_BATCH_BYTES: Final = 65_536
 """After a batch that is smaller than this, the number of items per batch doubles. Otherwise it halves."""
 _OBJECT_BYTES: Final = 300
 """An estimate of what `getsizeof` leaves out of an object, such as the dict of its fields."""
 _ITEM_BYTES: Final = 40
 """An estimate of the memory for one item of a finished list: that of a number and the pointer to it."""
-_FLAT: Final = PLAIN | {tuple}
+_PLAIN_CLASSES: Final = JSON_CLASSES | {tuple}
 """The classes of plain data: those of JSON, and tuples."""
 _REDUCIBLE: Final = (date, datetime, time, timedelta, Decimal)
 """The immutable classes that can be rebuilt from the arguments that their `__reduce_ex__` returns."""
@@ -70,7 +70,7 @@ def is_lazy(cls: type) -> bool:
     return cls is range or (kind_of_class(cls) in ("iterator", "object") and issubclass(cls, Iterable))
 
 
-class Allowance:
+class IteratorBudget:
     """The size limits that all iterators in one value share, and how much of them is used.
 
     Args:
@@ -81,15 +81,16 @@ class Allowance:
         error: the exception that an iterator raised during validation, or None. Pydantic keeps only its text, so the
             validator saves it here for the codec to raise.
         _json_bytes: the length of the JSON of the batches that were compressed. It counts toward `limit_name`.
-        _loose_bytes: the estimated memory of the first objects, which are held unchanged and count toward no limit.
+        _uncompressed_bytes: the estimated memory of the first objects, which are held unchanged and count toward no
+            limit.
         _memory_bytes: the estimated memory of everything else that is held. It counts toward ``ITERATOR_BYTES``.
     """
 
-    __slots__ = ("_json_bytes", "_limit_name", "_loose_bytes", "_memory_bytes", "_what", "error")
+    __slots__ = ("_json_bytes", "_limit_name", "_memory_bytes", "_uncompressed_bytes", "_value_name", "error")
 
     def __init__(self, value_name: str, limit_name: str) -> None:
-        self._what, self._limit_name = value_name, limit_name
-        self._json_bytes = self._loose_bytes = self._memory_bytes = 0
+        self._value_name, self._limit_name = value_name, limit_name
+        self._json_bytes = self._uncompressed_bytes = self._memory_bytes = 0
         self.error: Exception | None = None
 
     def drain(self, iterable: Iterable[Any]) -> list[Any]:
@@ -101,14 +102,16 @@ class Allowance:
             LimitExceededError: the items exceed a limit, together with those of the value's earlier iterators.
         """
         # The value's earlier iterators may already have exceeded the limit.
-        self._use(0)
+        self._add_memory(0)
         iterator, batches, batch_size = iter(iterable), list[Iterable[Any]](), 1
         while batch := list(islice(iterator, batch_size)):
-            bytes_before = self._json_bytes + self._loose_bytes + self._memory_bytes
+            bytes_before = self._json_bytes + self._uncompressed_bytes + self._memory_bytes
             # The garbage collector is paused, because compressing creates many objects and no cycles to collect.
-            batches.append(without_collections(self._hold, batch))
-            is_small = self._json_bytes + self._loose_bytes + self._memory_bytes - bytes_before < _BATCH_BYTES
-            batch_size = min(2 * batch_size, _BATCH_ITEMS) if is_small else max(batch_size // 2, 1)
+            batches.append(with_gc_paused(self._hold, batch))
+            is_small = (
+                self._json_bytes + self._uncompressed_bytes + self._memory_bytes - bytes_before < _TARGET_BATCH_BYTES
+            )
+            batch_size = min(2 * batch_size, _MAX_BATCH_ITEMS) if is_small else max(batch_size // 2, 1)
         items = list(chain.from_iterable(batches))
         self._memory_bytes += _ITEM_BYTES * len(items)  # checked when the next iterator is read
         return items
@@ -121,18 +124,18 @@ class Allowance:
         held unchanged, and counts by its memory.
         """
         classes = classes_in(batch)
-        if self._loose_bytes < limits.ITERATOR_BYTES // 2 and not classes <= _FLAT:
-            self._loose_bytes += _size_of(batch)
+        if self._uncompressed_bytes < limits.ITERATOR_BYTES // 2 and not classes <= _PLAIN_CLASSES:
+            self._uncompressed_bytes += _estimate_memory(batch)
             return batch
         with suppress(PydanticSerializationError, RecursionError):
             if not any(map(is_lazy, classes)):  # writing a nested iterator would consume it
                 # In the JSON of the whole list, one comma replaces the two brackets of a batch.
-                self._json_bytes += len(to_json(batch, by_alias=False, fallback=_least_data)) - 1
-                self._check(self._what, self._json_bytes, self._limit_name)
-                return self._packed(batch, frozenset())
-        return self._unpacked(batch)
+                self._json_bytes += len(to_json(batch, by_alias=False, fallback=_smallest_substitute)) - 1
+                self._check_limit(self._value_name, self._json_bytes, self._limit_name)
+                return self._hold_compressed(batch, frozenset())
+        return self._hold_uncompressed(batch)
 
-    def _packed(self, values: list[Any], ancestor_ids: frozenset[int]) -> Iterator[Any]:
+    def _hold_compressed(self, values: list[Any], ancestor_ids: frozenset[int]) -> Iterator[Any]:
         """Compress values, and return a lazy iterator that rebuilds copies of them in order.
 
         Containers and objects are taken apart recursively into columns of scalars, and each column is held as
@@ -147,32 +150,39 @@ class Allowance:
         classes: list[Any] = list(set(map(type, values)))
         if SCALARS.issuperset(classes):
             compressed = zlib.compress(to_json(values), 1)
-            self._use(len(compressed))
+            self._add_memory(len(compressed))
             return chain.from_iterable(map(from_json, map(zlib.decompress, [compressed])))
         # Compress the values of each class separately, with a column that says which class comes next.
         if len(classes) > 1:
-            groups = [self._packed([value for value in values if type(value) is cls], ancestor_ids) for cls in classes]
-            class_indexes = self._packed(list(map(classes.index, map(type, values))), ancestor_ids)
+            groups = [
+                self._hold_compressed([value for value in values if type(value) is cls], ancestor_ids)
+                for cls in classes
+            ]
+            class_indexes = self._hold_compressed(list(map(classes.index, map(type, values))), ancestor_ids)
             return map(next, map(groups.__getitem__, class_indexes))
-        cls, value_by_address = classes[0], dict(zip(map(address, values), values, strict=True))
+        cls, value_by_address = classes[0], dict(zip(map(object_id, values), values, strict=True))
         if not ancestor_ids.isdisjoint(value_by_address):
-            return self._unpacked(values)  # a value contains itself
-        pack = partial(self._packed, ancestor_ids=ancestor_ids.union(value_by_address))
+            return self._hold_uncompressed(values)  # a value contains itself
+        pack = partial(self._hold_compressed, ancestor_ids=ancestor_ids.union(value_by_address))
         # An object that occurs several times, such as an enum member, is compressed once and referred to by index.
         if len(value_by_address) < len(values):
             index_by_address = dict(zip(value_by_address, count()))
-            distinct_copies = cache(partial(list[Any], self._packed(list(value_by_address.values()), ancestor_ids)))
-            return (distinct_copies()[index] for index in pack([index_by_address[address(value)] for value in values]))
+            distinct_copies = cache(
+                partial(list[Any], self._hold_compressed(list(value_by_address.values()), ancestor_ids))
+            )
+            return (
+                distinct_copies()[index] for index in pack([index_by_address[object_id(value)] for value in values])
+            )
         # Collections, including named tuples, become a column of all their items and a column of their lengths.
         if cls in (list, tuple, set, frozenset) or (issubclass(cls, tuple) and hasattr(cls, "_make")):
             constructor = getattr(cls, "_make", cls)
-            return map(constructor, map(islice, repeat(pack(flat(values))), pack(list(map(len, values)))))
+            return map(constructor, map(islice, repeat(pack(flatten(values))), pack(list(map(len, values)))))
         # Dicts that all have the same keys get a column for each key.
-        if cls is dict and (table := Table(values)).names:
+        if cls is dict and (table := DictTable(values)).names:
             rows = zip(*[pack(column) for _, column in table.columns()], strict=True)
             return map(dict, map(zip, repeat(table.names), rows))
         if cls is dict:
-            pairs = zip(pack(flat(values)), pack(flat(map(dict.values, values))), strict=True)
+            pairs = zip(pack(flatten(values)), pack(flatten(map(dict.values, values))), strict=True)
             return map(dict, map(islice, repeat(pairs), pack(list(map(len, values)))))
         if cls is bytes:
             return map(bytes.fromhex, pack(list(map(bytes.hex, values))))
@@ -180,40 +190,42 @@ class Allowance:
             return starmap(cls, pack([value.__reduce_ex__(4)[1] for value in values]))
         # These objects have all their state in attributes, so the dicts of their attributes are enough.
         if cls is UUID or (kind_of_class(cls) == "record" and not is_native(cls)):
-            return map(partial(_instance, cls), pack(list(map(attributes_of, values))))
-        return self._unpacked(values)
+            return map(partial(_build_instance, cls), pack(list(map(attributes_of, values))))
+        return self._hold_uncompressed(values)
 
-    def _unpacked(self, values: list[Any]) -> Iterator[Any]:
+    def _hold_uncompressed(self, values: list[Any]) -> Iterator[Any]:
         """Count values toward the memory limit at their full size, and return an iterator over the originals."""
-        self._use(_size_of(values))
+        self._add_memory(_estimate_memory(values))
         return iter(values)
 
-    def _use(self, memory_bytes: int) -> None:
+    def _add_memory(self, memory_bytes: int) -> None:
         """Add to the memory in use, and raise `LimitExceededError` if the total exceeds ``ITERATOR_BYTES``."""
         self._memory_bytes += memory_bytes
-        self._check(f"the objects that iterators yield for the {self._what}", self._memory_bytes, "ITERATOR_BYTES")
+        self._check_limit(
+            f"the objects that iterators yield for the {self._value_name}", self._memory_bytes, "ITERATOR_BYTES"
+        )
 
     @staticmethod
-    def _check(value_name: str, size: int, limit_name: str) -> None:
+    def _check_limit(value_name: str, size: int, limit_name: str) -> None:
         if size > (limit := getattr(limits, limit_name)):
             raise LimitExceededError(value_name, size, limit_name, limit)
 
 
-def _size_of(values: list[Any]) -> int:
+def _estimate_memory(values: list[Any]) -> int:
     """Estimate the memory that values take in bytes, including everything nested in them."""
     size = 0
     for level, classes in levels_of(values):
-        has_objects = any(kind_of_class(cls) != "atom" for cls in classes - _FLAT)
+        has_objects = any(kind_of_class(cls) != "atom" for cls in classes - _PLAIN_CLASSES)
         size += sum(map(getsizeof, level)) + (_OBJECT_BYTES * len(level) if has_objects else 0)
     return size
 
 
-def _least_data(value: Any) -> Any:
+def _smallest_substitute(value: Any) -> Any:
     """Return a substitute for a value that pydantic cannot write, whose JSON is no longer than the real one."""
     return dict(parts_of(value)) if kind_of(value) == "record" else 0
 
 
-def _instance(cls: type, attributes: dict[str, Any]) -> Any:
+def _build_instance(cls: type, attributes: dict[str, Any]) -> Any:
     """Create an instance with these attributes, without calling its `__init__` or `__setattr__`."""
     instance: Any = object.__new__(cls)
     for name, value in attributes.items():

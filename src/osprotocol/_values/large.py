@@ -17,12 +17,12 @@ from typing import Any, Final, NamedTuple, TypeGuard
 from pydantic_core import from_json
 
 from osprotocol._values.json import decode, digest, encode
-from osprotocol._values.redaction import hide, mark_of
+from osprotocol._values.redaction import mask_declared_secrets, secrets_schema_of
 from osprotocol._values.type_metadata import metadata_of
 
 LARGE_BYTES: Final = 65_536
 """A value with longer JSON is stored separately, and only once, however many records refer to it."""
-WHOLE_BYTES: Final = 1_048_576
+MAX_INLINE_BYTES: Final = 1_048_576
 """Up to this size, the API includes a large value in full in runs, steps, events and requests. Above it, a preview."""
 HAS_LARGE_VALUE_SQL: Final = "substr(value, 1, 1) = ' '"
 """The test of `has_large_value` as an SQL condition on the column ``value``."""
@@ -33,7 +33,7 @@ _TRUNCATED_NUMBER = re.compile(r"(?<![-+.0-9eE])[-+.0-9eE]{1,40}\Z")
 """Matches a number at the end of a preview, which is dropped because it may have lost digits."""
 
 
-class Large(str):
+class LoadedRecord(str):
     """The text of a record with its large value attached, so that the value need not be read from the store.
 
     String operations return a plain `str`, and so drop the value.
@@ -46,16 +46,19 @@ class Large(str):
     data: bytes
 
 
-def with_loaded_value(text: str, data: bytes) -> Large:
+def with_loaded_value(text: str, data: bytes) -> LoadedRecord:
     """Return the text of a record with the JSON of its large value attached."""
-    record = Large(text)
+    record = LoadedRecord(text)
     record.data = data
     return record
 
 
-def placeholder_for(data: bytes) -> Large:
+def placeholder_for(data: bytes) -> LoadedRecord:
     """Return the placeholder for a value's JSON, with that JSON attached. The preview masks declared secrets."""
-    return with_loaded_value(text_of(digest(data), len(data), hide(preview_of(data), mark_of(data))), data)
+    return with_loaded_value(
+        format_placeholder(digest(data), len(data), mask_declared_secrets(preview_of(data), secrets_schema_of(data))),
+        data,
+    )
 
 
 def is_large(text: str) -> bool:
@@ -64,7 +67,7 @@ def is_large(text: str) -> bool:
     return 4 * len(text) > LARGE_BYTES and len(text.encode()) > LARGE_BYTES
 
 
-def text_of(value_digest: str, size: int, preview: Any) -> str:
+def format_placeholder(value_digest: str, size: int, preview: Any) -> str:
     """Return the placeholder for a value with this digest, size and preview."""
     return f'{_PLACEHOLDER_PREFIX}{value_digest}","size":{size},"preview":{encode(preview)}}}'
 
@@ -88,7 +91,7 @@ def has_large_value(text: str | None) -> TypeGuard[str]:
 
 def needs_loading(text: str | None) -> bool:
     """Return whether a record refers to a large value that is not loaded."""
-    return text is not None and text[:1] == " " and type(text) is not Large
+    return text is not None and text[:1] == " " and type(text) is not LoadedRecord
 
 
 class LargeValue(NamedTuple):
@@ -121,7 +124,7 @@ def with_last_field(head: str, value: str) -> str:
     text = f"{head}{value}}}"
     if value[:1] != " ":
         return text
-    return with_loaded_value(f" {text}", value.data) if isinstance(value, Large) else f" {text}"
+    return with_loaded_value(f" {text}", value.data) if isinstance(value, LoadedRecord) else f" {text}"
 
 
 def has_head(text: str, head: str) -> bool:
@@ -140,15 +143,15 @@ def value_in(text: str, name: str) -> str | bytes:
     `name` is the key of the record's last field. A large value must already be loaded.
     """
     # Decoding drops the type metadata, which stands just before the record's closing brace.
-    return text.data if isinstance(text, Large) else encode(decode(text)[name]) + metadata_of(text[:-1])
+    return text.data if isinstance(text, LoadedRecord) else encode(decode(text)[name]) + metadata_of(text[:-1])
 
 
-def expanded(text: str) -> str | bytes:
+def expand_placeholder(text: str) -> str | bytes:
     """Return a record's JSON with its large value in place of the placeholder.
 
     A record without a loaded value is returned unchanged.
     """
-    if not isinstance(text, Large):
+    if not isinstance(text, LoadedRecord):
         return text
     if is_placeholder(text):
         return text.data

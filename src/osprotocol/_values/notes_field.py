@@ -29,13 +29,13 @@ from pydantic_core import from_json, to_json
 from osprotocol._foundation import limits
 from osprotocol._values.serialization.restoration import may_depend_on_key_order
 from osprotocol._values.type_metadata import (
+    bytes_to_whitespace,
     contains_metadata,
+    item_spans,
     metadata_of,
     notes_in,
-    pack,
-    spans_in,
     split_json,
-    unpack,
+    whitespace_to_bytes,
 )
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
@@ -45,7 +45,7 @@ _VALUE_FIELDS: Final = ("input", "value", "payload", "answer", "result", "state"
 """The fields of a body that hold a user's value."""
 LIST_FIELD: Final = "inputs"
 """The field of a body that holds a list of user values."""
-_WHAT: Final = "the notes field"
+_NAME_IN_ERRORS: Final = "the notes field"
 """How errors name the field."""
 
 
@@ -88,7 +88,7 @@ def without_notes(body: bytes) -> bytes:
     that has the field.
     """
     text = body.decode()
-    spans = spans_in(text)
+    spans = item_spans(text)
     key_spans = spans[::2]
     position = [json.loads(text[key]) for key in key_spans].index(NOTES)
     start = key_spans[position].start
@@ -130,27 +130,29 @@ def metadata_in(body: bytes, fields: Mapping[str, Any]) -> dict[str, str]:
     # A base64 character holds six bits, and each bit becomes a character of whitespace.
     size = 6 * sum(len(entry.partition(".")[0]) for entry in entries.values())
     if size > limits.VALUE_BYTES:
-        raise LimitExceededError(_WHAT, size, "VALUE_BYTES", limits.VALUE_BYTES)
+        raise LimitExceededError(_NAME_IN_ERRORS, size, "VALUE_BYTES", limits.VALUE_BYTES)
     value_by_pointer = _values_in(fields)
     metadata_by_pointer = {}
     for pointer, entry in entries.items():
         if pointer not in value_by_pointer:
-            raise _invalid(pointer, "names no value of this body")
+            raise _invalid_entry_error(pointer, "names no value of this body")
         try:
             metadata_by_pointer[pointer] = _apply_entry(entry, value_by_pointer[pointer])
-        except _OtherKeysError:
-            raise _invalid(pointer, "is for a value with other keys; a gateway must not add or remove any") from None
+        except _KeyMismatchError:
+            raise _invalid_entry_error(
+                pointer, "is for a value with other keys; a gateway must not add or remove any"
+            ) from None
         except (ValueError, zlib.error):
-            raise _invalid(pointer, "is damaged; pass it on unchanged, or leave it out") from None
+            raise _invalid_entry_error(pointer, "is damaged; pass it on unchanged, or leave it out") from None
     return metadata_by_pointer
 
 
-class _OtherKeysError(Exception):
+class _KeyMismatchError(Exception):
     """The objects in a value do not have as many keys as the value's entry says."""
 
 
-def _invalid(pointer: str, message: str) -> InvalidValueError:
-    return InvalidValueError(_WHAT, ((f"$.{NOTES}.{pointer:.40}", message),))
+def _invalid_entry_error(pointer: str, message: str) -> InvalidValueError:
+    return InvalidValueError(_NAME_IN_ERRORS, ((f"$.{NOTES}.{pointer:.40}", message),))
 
 
 def _values_in(fields: Mapping[str, Any]) -> dict[str, Any]:
@@ -164,7 +166,7 @@ def _values_in(fields: Mapping[str, Any]) -> dict[str, Any]:
 def _entry_for(text: str | bytes) -> str:
     """Build the entry, ``METADATA`` or ``METADATA.ORDER``, for the text of a value that has type metadata."""
     metadata = metadata_of(text)
-    parts = [pack(metadata)]
+    parts = [whitespace_to_bytes(metadata)]
     if may_depend_on_key_order(notes_in(metadata)):
         parts.append(_key_order_of(from_json(text)))
     return b".".join(map(b64encode, parts)).decode()
@@ -173,7 +175,7 @@ def _entry_for(text: str | bytes) -> str:
 def _apply_entry(entry: str, value: Any) -> str:
     """Return the type metadata in an entry, and restore the order of the keys in `value` if the entry has one."""
     packed, _, order = entry.partition(".")
-    metadata = unpack(b64decode(packed, validate=True))
+    metadata = bytes_to_whitespace(b64decode(packed, validate=True))
     if not notes_in(metadata):
         raise ValueError("it has no notes")
     if order:
@@ -196,13 +198,13 @@ def _restore_key_order(value: Any, order: bytes) -> None:
     # The order is untrusted, so inflate only one byte more than the value's keys need.
     inflated = zlib.decompressobj().decompress(order, rank_format.size + 1)
     if len(inflated) != rank_format.size:
-        raise _OtherKeysError
+        raise _KeyMismatchError
     remaining = iter(rank_format.unpack(inflated))
     for fields in _objects_in(value):
         keys = sorted(fields)
         ranks = list(islice(remaining, len(keys)))
         if sorted(ranks) != list(range(len(keys))):
-            raise _OtherKeysError
+            raise _KeyMismatchError
         for rank in ranks:
             # Inserting a key again moves it to the end.
             fields[keys[rank]] = fields.pop(keys[rank])

@@ -39,7 +39,7 @@ def parse(
         value = from_json(data, allow_inf_nan=False)
     except (ValueError, TypeError) as error:  # pydantic raises TypeError for a lone surrogate in a `str`
         raise InvalidValueError(value_name, (("$", f"is not JSON: {error}"),)) from None
-    problem = (None if _is_shallow_and_finite(value) else find_problem(value)) or _find_repeated(data)
+    problem = (None if _is_shallow_and_finite(value) else find_problem(value)) or _find_duplicate_key(data)
     if problem is not None:
         raise InvalidValueError(value_name, (problem,))
     return value
@@ -71,7 +71,7 @@ class _Pairs(list[tuple[str, Any]]):
     """A JSON object as a list of (key, value) pairs, which preserves duplicate keys."""
 
 
-def _find_repeated(data: bytes | str) -> tuple[str, str] | None:
+def _find_duplicate_key(data: bytes | str) -> tuple[str, str] | None:
     """Return the problem for the first duplicate key in valid JSON text, or None if there is none.
 
     Duplicates are rejected because parsers differ in which of the values they use.
@@ -85,10 +85,10 @@ def _find_repeated(data: bytes | str) -> tuple[str, str] | None:
 
     # Only the keys matter. `len` avoids converting numbers, which can be slow or fail for long ones.
     parsed = json.loads(data, object_pairs_hook=check_object, parse_int=len, parse_float=len)
-    return _path_to_repeated(parsed, "$") if has_duplicate else None
+    return _locate_duplicate_key(parsed, "$") if has_duplicate else None
 
 
-def _path_to_repeated(value: Any, path: str) -> tuple[str, str] | None:
+def _locate_duplicate_key(value: Any, path: str) -> tuple[str, str] | None:
     """Return the problem for the first duplicate key in data whose objects are `_Pairs`, or None."""
     seen_keys: set[str | int] = set()
     children = value if isinstance(value, _Pairs) else enumerate(value) if isinstance(value, list) else ()
@@ -97,7 +97,7 @@ def _path_to_repeated(value: Any, path: str) -> tuple[str, str] | None:
         if name in seen_keys:
             return child_path, "appears twice"
         seen_keys.add(name)
-        problem = _path_to_repeated(child, child_path)
+        problem = _locate_duplicate_key(child, child_path)
         if problem is not None:
             return problem
     return None

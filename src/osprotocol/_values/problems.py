@@ -23,14 +23,14 @@ Problems = tuple[tuple[str, str], ...]
 
 MAX_LISTED = 100
 """Up to this many problems are all listed."""
-_FIRST_LISTED = 10
+_LISTED_WHEN_SHORTENED = 10
 """If there are more than `MAX_LISTED` problems, only this many are listed, followed by the total count."""
 
 NOT_A_NUMBER = "is not a JSON number"
 TOO_DEEP = f"is nested deeper than JSON_DEPTH = {limits.JSON_DEPTH}"
 
 
-def is_beyond_json(message: str) -> bool:
+def is_json_limit_problem(message: str) -> bool:
     """Return whether a problem's message is about NaN, infinity or depth, for which JSON text is rejected too."""
     return message.endswith((NOT_A_NUMBER, TOO_DEEP))
 
@@ -47,7 +47,7 @@ def first_problems(error: ValidationError, count: int) -> Problems:
     """Return the first few of pydantic's errors as problems, followed by a problem that states the total `count`."""
     # Pydantic returns only all errors at once, and writes them as JSON much faster than it builds their objects.
     items = _items_in(error.json(include_url=False, include_context=False, include_input=False))
-    first = [(path_of(item["loc"]), item["msg"]) for item in islice(items, _FIRST_LISTED)]
+    first = [(path_of(item["loc"]), item["msg"]) for item in islice(items, _LISTED_WHEN_SHORTENED)]
     return (*first, _wording.problem_count(count, is_exact=True))
 
 
@@ -60,7 +60,7 @@ def _items_in(array: str) -> Iterator[Any]:
         yield item
 
 
-def shortened(problems: Sequence[tuple[str, str]], *, is_complete: bool = True) -> Problems:
+def shorten_problems(problems: Sequence[tuple[str, str]], *, is_complete: bool = True) -> Problems:
     """Return all problems, or the first few and a count if there are more than `MAX_LISTED`.
 
     Pass ``is_complete=False`` if the search for problems stopped early. The list is then always shortened, and its
@@ -68,7 +68,7 @@ def shortened(problems: Sequence[tuple[str, str]], *, is_complete: bool = True) 
     """
     if is_complete and len(problems) <= MAX_LISTED:
         return tuple(problems)
-    return (*problems[:_FIRST_LISTED], _wording.problem_count(len(problems), is_exact=is_complete))
+    return (*problems[:_LISTED_WHEN_SHORTENED], _wording.problem_count(len(problems), is_exact=is_complete))
 
 
 def is_shortened(problems: Problems) -> bool:

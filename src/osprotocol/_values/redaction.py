@@ -23,7 +23,7 @@ from typing import Any
 
 from pydantic_core import from_json, to_json
 
-from osprotocol._values.schemas.reader import Schema, child_branches, schemas_at
+from osprotocol._values.schemas.reader import Schema, branches_at, child_branches
 from osprotocol._values.type_metadata import metadata_for, notes_in
 
 MASK = "[redacted]"
@@ -105,15 +105,15 @@ def redact(value: Any, *, fully: bool, schema: Mapping[str, Any] | None = None) 
         fully: also redact what a name or the schema marks as secret.
         schema: the value's JSON Schema, for its ``format: password`` and ``writeOnly``.
     """
-    return _redact(value, fully, schemas_at(schema) if fully and schema else [], schema or {}, 0)
+    return _redact(value, fully, branches_at(schema) if fully and schema else [], schema or {}, 0)
 
 
-def with_mark(text: str, secrets_schema: Schema | None) -> str:
+def with_secrets_schema(text: str, secrets_schema: Schema | None) -> str:
     """Return a value's JSON with a secrets schema added to its type metadata. An empty schema changes nothing."""
     return text.rstrip() + metadata_for(notes_in(text) | {SECRETS: secrets_schema}) if secrets_schema else text
 
 
-def mark_of(text: str | bytes | None) -> Schema | None:
+def secrets_schema_of(text: str | bytes | None) -> Schema | None:
     """Return the secrets schema of a stored value, or None if it has none.
 
     If the type metadata is damaged, the whole value counts as secret.
@@ -125,7 +125,7 @@ def mark_of(text: str | bytes | None) -> Schema | None:
     return secrets_schema if isinstance(secrets_schema, dict | None) else ALL_SECRET
 
 
-def with_marks(schema: dict[str, Any] | None, *texts: str | None) -> dict[str, Any] | None:
+def merge_secrets_schemas(schema: dict[str, Any] | None, *texts: str | None) -> dict[str, Any] | None:
     """Return a schema that declares the secrets of `schema` and those in the secrets schema of each stored value.
 
     If none of the values has a secrets schema, `schema` itself is returned, which may be None.
@@ -135,15 +135,15 @@ def with_marks(schema: dict[str, Any] | None, *texts: str | None) -> dict[str, A
     # schema.
     branch_by_repr = {
         repr(branch): branch
-        for secrets_schema in map(mark_of, texts)
+        for secrets_schema in map(secrets_schema_of, texts)
         if secrets_schema
-        for branch in schemas_at(secrets_schema)
+        for branch in branches_at(secrets_schema)
         if [*branch] != ["allOf"]
     }
     return base | {"allOf": [*base.get("allOf", ()), *branch_by_repr.values()]} if branch_by_repr else schema
 
 
-def hide(value: Any, schema: Schema | None, branches: list[Schema] | None = None) -> Any:
+def mask_declared_secrets(value: Any, schema: Schema | None, branches: list[Schema] | None = None) -> Any:
     """Return a JSON value with the parts masked that a schema declares as secret.
 
     Unlike `redact`, this ignores token formats and names.
@@ -155,12 +155,18 @@ def hide(value: Any, schema: Schema | None, branches: list[Schema] | None = None
     """
     if not schema or value is None or branches == []:
         return value
-    if is_declared_secret(branches := branches or schemas_at(schema)):
+    if is_declared_secret(branches := branches or branches_at(schema)):
         return MASK
     if isinstance(value, dict):
-        return {key: hide(child, schema, child_branches(branches, key, schema)) for key, child in value.items()}
+        return {
+            key: mask_declared_secrets(child, schema, child_branches(branches, key, schema))
+            for key, child in value.items()
+        }
     if isinstance(value, list):
-        return [hide(child, schema, child_branches(branches, index, schema)) for index, child in enumerate(value)]
+        return [
+            mask_declared_secrets(child, schema, child_branches(branches, index, schema))
+            for index, child in enumerate(value)
+        ]
     return value
 
 
@@ -172,7 +178,9 @@ def redact_json(data: bytes, *, fully: bool, schema: Mapping[str, Any] | None = 
     if not fully and _TOKEN.search(data.decode("utf-8", "replace")) is None:
         return data
     value = from_json(data)
-    redacted = redact(hide(value, mark_of(data)) if fully else value, fully=fully, schema=schema)
+    redacted = redact(
+        mask_declared_secrets(value, secrets_schema_of(data)) if fully else value, fully=fully, schema=schema
+    )
     return data if redacted is value else to_json(redacted)
 
 
@@ -253,7 +261,7 @@ _MAX_SECRET_CHARACTERS = 8_192
 """A partial match that grows longer than this is not a secret."""
 
 
-class PieceRedactor:
+class StreamRedactor:
     """Redacts streamed text, in which a secret may be split across pieces.
 
     Text that may be the start of a secret is held back until a later piece shows whether it is one. Nothing flushes
@@ -263,18 +271,18 @@ class PieceRedactor:
         fully: also redact the values after ``password=`` and the like.
 
     Attributes:
-        _text: the end of the stream so far: some context that was already emitted, and then the text held back.
-        _shown: how many characters at the start of `_text` were already emitted or masked.
+        _buffer: the end of the stream so far: some context that was already emitted, and then the text held back.
+        _emitted_length: how many characters at the start of `_buffer` were already emitted or masked.
     """
 
     def __init__(self, *, fully: bool) -> None:
         self._fully = fully
-        self._text = ""
-        self._shown = 0
+        self._buffer = ""
+        self._emitted_length = 0
 
     def add(self, piece: str) -> str:
         """Add a piece and return the text that is now safe to show."""
-        text, position = self._text + piece, self._shown
+        text, position = self._buffer + piece, self._emitted_length
         may_have_token = _may_have_token(text)
         secret_spans = [match.span() for match in _TOKEN.finditer(text)] if may_have_token else []
         if self._fully:
@@ -296,8 +304,8 @@ class PieceRedactor:
         output += text[position:safe_end]
         position = max(position, safe_end)
         context_start = max(0, safe_end - _CONTEXT_CHARACTERS)
-        self._text, self._shown = text[context_start:], position - context_start
+        self._buffer, self._emitted_length = text[context_start:], position - context_start
         # Bound the memory for a very long secret. Its two ends are enough to recognize it.
-        if ends_in_secret and len(self._text) > _MAX_SECRET_CHARACTERS:
-            self._text = self._text[: 2 * _CONTEXT_CHARACTERS] + self._text[-_CONTEXT_CHARACTERS:]
+        if ends_in_secret and len(self._buffer) > _MAX_SECRET_CHARACTERS:
+            self._buffer = self._buffer[: 2 * _CONTEXT_CHARACTERS] + self._buffer[-_CONTEXT_CHARACTERS:]
         return output

@@ -17,7 +17,7 @@ from osprotocol._values.problems import MAX_LISTED, Problems, first_problems, pa
 
 SAMPLE_LENGTH: Final = 2 * MAX_LISTED
 """How many items of each long list or object are searched for problems first."""
-_MANY_PROBLEMS: Final = 10 * SAMPLE_LENGTH
+_MIN_ERRORS_TO_SAMPLE: Final = 10 * SAMPLE_LENGTH
 """With at least this many errors, validating a sample is worth a try."""
 
 
@@ -26,22 +26,22 @@ class Sample:
 
     Attributes:
         value: the shortened copy. Its parts have the same paths as in the original.
-        cut_paths: the paths of the lists and objects that lost items.
+        truncated_paths: the paths of the lists and objects that lost items.
     """
 
     def __init__(self, value: Any, length: int) -> None:
         self._length = length
-        self.cut_paths: set[str] = set()
-        self.value = self._cut(value, "$")
+        self.truncated_paths: set[str] = set()
+        self.value = self._truncate(value, "$")
 
-    def _cut(self, part: Any, path: str) -> Any:
+    def _truncate(self, part: Any, path: str) -> Any:
         if not isinstance(part, list | dict):
             return part
         if len(part) > self._length:
-            self.cut_paths.add(path)
+            self.truncated_paths.add(path)
         if isinstance(part, list):
-            return [self._cut(item, path_to(path, index)) for index, item in enumerate(part[: self._length])]
-        return {name: self._cut(item, path_to(path, name)) for name, item in islice(part.items(), self._length)}
+            return [self._truncate(item, path_to(path, index)) for index, item in enumerate(part[: self._length])]
+        return {name: self._truncate(item, path_to(path, name)) for name, item in islice(part.items(), self._length)}
 
 
 def sampled_problems(
@@ -56,7 +56,7 @@ def sampled_problems(
         get_value: returns the invalid value. It is called only if a sample is needed.
         validate: the function that raised `error`. It is called again, so it must not run user code.
     """
-    if error.error_count() >= _MANY_PROBLEMS:
+    if error.error_count() >= _MIN_ERRORS_TO_SAMPLE:
         try:
             validate(Sample(get_value(), SAMPLE_LENGTH).value)
         except ValidationError as sample_error:

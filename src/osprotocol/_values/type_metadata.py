@@ -4,7 +4,7 @@ JSON does not say that a list was a tuple, or which time zone a datetime had. Su
 *notes*, whose keys `serialization/restoration.py` defines. The encoded notes are the value's *type metadata*. Every
 JSON parser ignores trailing whitespace, so the metadata needs no column and goes wherever the text goes.
 
-The metadata is `_MARK`, followed by the bits of the notes' deflated JSON, with a space for 0 and a tab for 1. JSON
+The metadata is `_PREFIX`, followed by the bits of the notes' deflated JSON, with a space for 0 and a tab for 1. JSON
 cannot have a literal tab in a string, so no user data looks like metadata. Stored values have this format, so it must
 never change.
 """
@@ -27,23 +27,25 @@ Notes: TypeAlias = dict[str, Any]
 
 METADATA_CHARACTERS: Final = " \t"
 """The characters that type metadata consists of, for SQL that separates the metadata from the JSON."""
-_LAST: Final = frozenset((" ", "\t", b" ", b"\t"))
+_LAST_CHARACTERS: Final = frozenset((" ", "\t", b" ", b"\t"))
 """The possible last characters of a text with type metadata, as `str` and as `bytes`."""
 PROVENANCE: Final = "of"
 """The key of the note that names the classes in a value; see `serialization/provenance.py`."""
-_MARK: Final = "\t \t\t  \t \t   \t\t\t "
+_PREFIX: Final = "\t \t\t  \t \t   \t\t\t "
 """The 16 characters with which type metadata begins."""
-_MARK_BYTES: Final = _MARK.encode()
-_WORDS: Final = b'"numpy":"<i8","array":true,"as":"tuple","zone":"Europe/America/{"items":[0,{"fields":{"":{"set":["'
+_PREFIX_BYTES: Final = _PREFIX.encode()
+_ZLIB_DICTIONARY: Final = (
+    b'"numpy":"<i8","array":true,"as":"tuple","zone":"Europe/America/{"items":[0,{"fields":{"":{"set":["'
+)
 """The preset dictionary for zlib, with frequent pieces of notes. Stored notes cannot be inflated without it."""
-_WINDOW: Final = -15
+_ZLIB_WBITS: Final = -15
 """The ``wbits`` for zlib. A negative number selects raw deflate, without a header or checksum."""
-_CACHED_BYTES: Final = 512
+_MAX_CACHED_BYTES: Final = 512
 """The encoding of notes is cached if their JSON is at most this long."""
 _TO_BLANKS, _TO_BITS = str.maketrans("01", " \t"), str.maketrans(" \t", "01")
 _WHITESPACE = re.compile(r"\s*")
-_BETWEEN = re.compile(r"[\s,:]*")
-_SKIPPING = json.JSONDecoder(parse_int=len, parse_float=len)
+_SEPARATORS = re.compile(r"[\s,:]*")
+_SKIPPING_DECODER = json.JSONDecoder(parse_int=len, parse_float=len)
 """A decoder that only finds where a value ends. It does not convert numbers, which can be slow or fail for long
 ones."""
 
@@ -62,52 +64,54 @@ def metadata_for(notes: Notes | None) -> str:
     notes_json = to_json(notes)
     # Long notes bypass the cache, which would keep them in memory.
     return (
-        _encode_metadata(notes_json) if len(notes_json) <= _CACHED_BYTES else _encode_metadata.__wrapped__(notes_json)
+        _encode_metadata(notes_json)
+        if len(notes_json) <= _MAX_CACHED_BYTES
+        else _encode_metadata.__wrapped__(notes_json)
     )
 
 
 @lru_cache(maxsize=256)  # values of one type mostly have the same notes
 def _encode_metadata(notes_json: bytes) -> str:
     """Compress the JSON of notes, and encode the result as whitespace."""
-    compressor = zlib.compressobj(wbits=_WINDOW, zdict=_WORDS)
-    return unpack(compressor.compress(notes_json) + compressor.flush())
+    compressor = zlib.compressobj(wbits=_ZLIB_WBITS, zdict=_ZLIB_DICTIONARY)
+    return bytes_to_whitespace(compressor.compress(notes_json) + compressor.flush())
 
 
-def pack(metadata: str) -> bytes:
+def whitespace_to_bytes(metadata: str) -> bytes:
     """Convert type metadata from whitespace to bytes, which are the deflated notes.
 
     Raises:
         ValueError: the metadata is damaged.
     """
-    bits = metadata[len(_MARK) :].translate(_TO_BITS)
+    bits = metadata[len(_PREFIX) :].translate(_TO_BITS)
     try:
         return int(bits, 2).to_bytes(len(bits) // 8)
     except OverflowError as error:
         raise ValueError(str(error)) from None
 
 
-def unpack(deflated: bytes) -> str:
-    """Convert deflated notes to type metadata in its whitespace form. This reverses `pack`."""
-    return _MARK + f"{int.from_bytes(deflated):0{8 * len(deflated)}b}".translate(_TO_BLANKS)
+def bytes_to_whitespace(deflated: bytes) -> str:
+    """Convert deflated notes to type metadata in its whitespace form. This reverses `whitespace_to_bytes`."""
+    return _PREFIX + f"{int.from_bytes(deflated):0{8 * len(deflated)}b}".translate(_TO_BLANKS)
 
 
 def has_metadata(text: str | bytes) -> bool:
     """Return whether a stored value has type metadata. No other JSON that we write ends with whitespace."""
-    return text[-1:] in _LAST
+    return text[-1:] in _LAST_CHARACTERS
 
 
 def contains_metadata(text: str | bytes) -> bool:
     """Return whether any value in a JSON text has type metadata, including a value nested in an object or list."""
-    return _MARK in text if isinstance(text, str) else _MARK_BYTES in text
+    return _PREFIX in text if isinstance(text, str) else _PREFIX_BYTES in text
 
 
 def metadata_of(text: str | bytes | None) -> str:
     """Return the type metadata at the end of a JSON text, or an empty string if there is none."""
-    if text is None or text[-1:] not in _LAST:
+    if text is None or text[-1:] not in _LAST_CHARACTERS:
         return ""
     trailing = text[len(text.rstrip()) :]
     whitespace = trailing if isinstance(trailing, str) else trailing.decode()
-    return whitespace if whitespace.startswith(_MARK) else ""
+    return whitespace if whitespace.startswith(_PREFIX) else ""
 
 
 def without_metadata(data: AnyStr) -> AnyStr:
@@ -122,11 +126,15 @@ def notes_in(text: str | bytes) -> Notes:
         ValueError: the metadata is damaged.
     """
     metadata = metadata_of(text)
-    if len(metadata) <= len(_MARK):
+    if len(metadata) <= len(_PREFIX):
         return {}
     try:
         # Metadata can come from outside, so the size that it may inflate to is limited.
-        notes = from_json(zlib.decompressobj(_WINDOW, _WORDS).decompress(pack(metadata), limits.VALUE_BYTES))
+        notes = from_json(
+            zlib.decompressobj(_ZLIB_WBITS, _ZLIB_DICTIONARY).decompress(
+                whitespace_to_bytes(metadata), limits.VALUE_BYTES
+            )
+        )
     except zlib.error as error:
         raise ValueError(str(error)) from None
     if not isinstance(notes, dict):
@@ -162,19 +170,19 @@ def split_json(text: str) -> list[str]:
 
     Each text includes the whitespace after it, so a value keeps its type metadata.
     """
-    return [text[span.start : _skip(_WHITESPACE, text, span.stop)] for span in spans_in(text)]
+    return [text[span.start : _skip(_WHITESPACE, text, span.stop)] for span in item_spans(text)]
 
 
-def spans_in(text: str) -> list[slice]:
+def item_spans(text: str) -> list[slice]:
     """Return the spans of the items of a valid JSON list, or of the alternating keys and values of an object."""
     spans: list[slice] = []
     # Start after the opening bracket.
     end = _skip(_WHITESPACE, text, 0) + 1
     while True:
-        start = _skip(_BETWEEN, text, end)
+        start = _skip(_SEPARATORS, text, end)
         if text[start] in "]}":
             return spans
-        end = _SKIPPING.raw_decode(text, start)[1]
+        end = _SKIPPING_DECODER.raw_decode(text, start)[1]
         spans.append(slice(start, end))
 
 

@@ -29,7 +29,7 @@ def whole_key(stored: str, prefix: str) -> str:
     return prefix + stored if stored.startswith(":") else stored
 
 
-class Call(NamedTuple):
+class ModelToolCall(NamedTuple):
     """A call as a model has made it."""
 
     id: str
@@ -153,32 +153,32 @@ class Response:
         parallel: makes the calls, in a framework that cancels all of them after the first error.
     """
 
-    def __init__(self, name: object = None, calls: Iterable[Call] = ()) -> None:
+    def __init__(self, name: object = None, calls: Iterable[ModelToolCall] = ()) -> None:
         self._name = name
         self.parallel = ParallelCalls()
         self._waiting = [(one, self._record(place, one)) for place, one in enumerate(calls)]
 
-    def _record(self, place: int | None, call: Call) -> CallRecord:
+    def _record(self, place: int | None, call: ModelToolCall) -> CallRecord:
         return CallRecord.in_code([self._name, call.id], place, call.tool, call.arguments)
 
-    def find(self, call: Call) -> CallRecord:
+    def find(self, call: ModelToolCall) -> CallRecord:
         """Return the record of a call. Middleware may have changed its arguments, or made it up."""
         similar = [one for one in self._waiting if one[0][:2] == call[:2]]
         if not similar:
             self._waiting += (similar := [(call, self._record(None, call))])
         return min(similar, key=lambda one: one[0] != call)[1]
 
-    def take(self, call: Call) -> CallRecord:
+    def take(self, call: ModelToolCall) -> CallRecord:
         """Likewise, for a call that begins. An equal call gets another record."""
         record = self.find(call)
         self._waiting = [one for one in self._waiting if one[1] is not record]
         return record
 
-    def put_back(self, call: Call, record: CallRecord) -> None:
+    def put_back(self, call: ModelToolCall, record: CallRecord) -> None:
         """Note that a call will begin again, after people have answered."""
         self._waiting.append((call, record))
 
-    def block_all_but(self, calls: Iterable[Call]) -> None:
+    def block_all_but(self, calls: Iterable[ModelToolCall]) -> None:
         """Record that a guard has removed the other calls. A replay in which it does not must not execute them."""
         kept = {call[:2] for call in calls}
         run = workflow_run()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, NamedTuple
 
-from osprotocol._lifecycle.schema import problems_of
+from osprotocol._lifecycle.schema import problems_of_schema
 from osprotocol._runtime.adapters import NextCall, current_host
 from osprotocol.agents._hosted import workflow_context
 from osprotocol.agents._verdicts import History, Verdict
@@ -70,7 +70,7 @@ async def decide(verdict: Verdict, key: str, schema: Mapping[str, Any] | None) -
 
     async def ask_people(rule: Ask) -> Decision:
         assert ctx is not None
-        edit = None if schema is None or problems_of(schema) else schema
+        edit = None if schema is None or problems_of_schema(schema) else schema
         return await ctx.host(ask(ctx, rule, verdict.tool, dict(verdict.arguments), edit, _is_lenient), key=key)
 
     return None if ctx is None and isinstance(verdict.rule, Ask) else await outcome_of(verdict, ask_people)
@@ -113,4 +113,4 @@ def _is_lenient(question: str, payload: dict[str, Any]) -> bool:
     host = current_host()
     if host is None or not (host.has_old_steps and host.is_replaying):
         return True
-    return host.knows(NextCall.of_approval(question, payload))
+    return host.has_record(NextCall.of_approval(question, payload))

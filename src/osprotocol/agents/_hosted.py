@@ -221,7 +221,7 @@ def is_old_journal() -> bool:
 def is_recorded(name: str, call: object, content: Any = None) -> bool:
     """Whether the journal has the step that `as_step` would make now."""
     host = _host()
-    return host is not None and host.knows(NextCall.of_step(step_name(name), call, content))
+    return host is not None and host.has_record(NextCall.of_step(step_name(name), call, content))
 
 
 def record_of(name: str, call: object, content: Any = None) -> PastOperation | None:
@@ -276,7 +276,7 @@ def name_without_suffix(name: str, suffix: str, call: object, others: tuple[str,
 def is_hosted_recorded(key: str | None) -> bool:
     """Whether the journal has something of the `ctx.host` with this key that would begin now."""
     host = _host()
-    return host is not None and host.knows(NextCall.of_host(key))
+    return host is not None and host.has_record(NextCall.of_host(key))
 
 
 def step_records(name: str, call: object, content: Any = None) -> list[PastOperation]:

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._runtime.adapters import PastOperation, as_agent_step, workflow_run
 from osprotocol._values.json import decode
-from osprotocol.agents._calls import Call
+from osprotocol.agents._calls import ModelToolCall
 from osprotocol.agents._hosted import is_replaying, running_step, step_name
 from osprotocol.agents._streaming import EVENTS, Stream, as_part, call_part, result_part, send_final
 
@@ -23,7 +23,7 @@ class Said(NamedTuple):
     """A message of a model, as the stream shows it."""
 
     text: str = ""
-    calls: Sequence[Call] = ()
+    calls: Sequence[ModelToolCall] = ()
 
 
 class Draft:
@@ -42,7 +42,7 @@ class Draft:
         self._sender = as_agent_step(self.step)
         self.ref = ref if self._sender is None else (self._sender.name, self._sender.position)
         self.pieces: list[str] = []
-        self.calls: list[tuple[Call, bytes]] = []
+        self.calls: list[tuple[ModelToolCall, bytes]] = []
         self.answered: set[int] = set()
 
     def write(self, text: str) -> None:
@@ -152,7 +152,7 @@ class Transcript:
         for draft in drafts:
             self.revise(draft, said if said is not None and draft is drafts[-1] else Said())
 
-    def expect(self, call: Call, ref: tuple[str, str]) -> None:
+    def expect(self, call: ModelToolCall, ref: tuple[str, str]) -> None:
         """Prepare for the result of a call, in case it was made before this transcript began."""
         if call.id not in self._ids:
             self.revise(Draft(self.stream, ref), Said(calls=[call]), is_sent=True)

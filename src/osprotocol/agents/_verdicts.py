@@ -137,7 +137,7 @@ class Verdict:
             self.is_from_release = any(one.kind == "request" and one.has_outcome for one in history.questions)
             return Ask(current.config, asked.message, asked.rest_of_run) if isinstance(current, Ask) else asked
         is_about_to_run = isinstance(current, Allow) and self._form and not history.is_over
-        if is_about_to_run and self._run.is_passed_by_release():
+        if is_about_to_run and self._run.was_passed_by_old_release():
             return Ask(message=f"Allow {self.tool}? A guard may have blocked this call before an upgrade.")
         if history.is_over and (literal := self._rule_before_patterns()) is not None:
             return literal

@@ -16,7 +16,7 @@ from typing import Any, TextIO
 from osprotocol._foundation.clock import US_PER_S, to_iso
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.loggers import keep_enabled
-from osprotocol._runtime.failures import printed
+from osprotocol._runtime.failures import format_safely
 from osprotocol._terminal import text as terminal_text
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.redaction import MASK, is_secret_field, redact_text
@@ -35,7 +35,7 @@ def to_line(record: logging.LogRecord) -> str:
     message, given = _message_of(record), dict(vars(record))
     if type(record.msg) is dict and not record.args and "event" in record.msg:  # from structlog
         given |= {f"extra_{name}" if name in _NOT_FIELDS else name: one for name, one in record.msg.items()}
-        message = printed(str, given.pop("event"))
+        message = format_safely(str, given.pop("event"))
     fields: dict[str, Any] = {
         "time": to_iso(int(record.created * US_PER_S)),
         "level": record.levelname,
@@ -62,7 +62,7 @@ def _message_of(record: logging.LogRecord) -> str:
     try:
         return record.getMessage()
     except Exception:  # noqa: BLE001 - a template that does not fit its arguments still tells something
-        return f"{printed(str, record.msg)} {printed(str, record.args)}"
+        return f"{format_safely(str, record.msg)} {format_safely(str, record.args)}"
 
 
 def _plain(value: object, outer: tuple[int, ...]) -> Any:
@@ -77,12 +77,12 @@ def _plain(value: object, outer: tuple[int, ...]) -> Any:
     with suppress(Exception):  # the class is the user's, or another thread changes the value
         if len(outer) < _MAX_DEPTH and isinstance(value, Mapping) and len(value) <= _MAX_ITEMS:
             return {
-                redact_text(printed(str, name)): MASK if is_secret_field(name, one) else _plain(one, inner)
+                redact_text(format_safely(str, name)): MASK if is_secret_field(name, one) else _plain(one, inner)
                 for name, one in value.items()
             }
         if len(outer) < _MAX_DEPTH and isinstance(value, list | tuple | set | frozenset) and len(value) <= _MAX_ITEMS:
             return [_plain(one, inner) for one in value]
-    return redact_text(printed(str, value), fully=True)
+    return redact_text(format_safely(str, value), fully=True)
 
 
 def _line_of(text: str, level: int, logger: str = "osprotocol") -> str:

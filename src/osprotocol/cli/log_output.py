@@ -12,7 +12,7 @@ import typer
 
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.root_handler import RootHandler, is_printed
-from osprotocol._runtime.own_logging import loggers_reached
+from osprotocol._runtime.own_logging import propagation_chain
 from osprotocol._terminal import text as terminal_text
 from osprotocol._values.redaction import redact_text
 from osprotocol.cli.output import clean, say
@@ -69,7 +69,7 @@ class _StderrHandler(RootHandler):
             return False
         if hasattr(record, "run_id"):
             return True
-        loggers = loggers_reached(logging.getLogger(record.name))
+        loggers = propagation_chain(logging.getLogger(record.name))
         return all(handler is self for logger in loggers for handler in logger.handlers)
 
     def emit(self, record: logging.LogRecord) -> None:

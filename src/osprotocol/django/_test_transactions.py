@@ -11,7 +11,7 @@ from osprotocol.django.transactions import AfterCommit, _is_committed_by_hand, _
 from osprotocol.errors import InvalidOptionError
 
 if TYPE_CHECKING:
-    from osprotocol._postgres.caller.status import Status
+    from osprotocol._postgres.caller.status import CommitStatus
 
 
 def can_ask_server(connection: Any) -> bool:
@@ -41,7 +41,7 @@ class AtomicTransaction(AfterCommit):
         """Note the commit."""
         self._is_committed = True
 
-    def status(self) -> Status:
+    def status(self) -> CommitStatus:
         """Return the status now. A rollback removes the callbacks of its blocks."""
         is_registered = any(callback is self for _, callback, _ in list(self._connection.run_on_commit))
         if self._is_committed:

@@ -189,7 +189,7 @@ def _task_of(workflow: str, labels: dict[str, str]) -> Any:
 
 def _define_workflow(name: str, declared: Any, queue: str) -> None:
     def execute(args: list[Any] = [], kwargs: dict[str, Any] = {}) -> Any:  # noqa: B006 - they are only read
-        call = _Call(args, kwargs)
+        call = _TaskAttempt(args, kwargs)
         try:
             value = _as_json(call.function())
         except BaseException as error:
@@ -199,7 +199,7 @@ def _define_workflow(name: str, declared: Any, queue: str) -> None:
         return value
 
     async def execute_async(args: list[Any] = [], kwargs: dict[str, Any] = {}) -> Any:  # noqa: B006
-        call = await sync_to_async(_Call)(args, kwargs)  # receivers of signals may use the ORM
+        call = await sync_to_async(_TaskAttempt)(args, kwargs)  # receivers of signals may use the ORM
         try:
             value = _as_json(await call.function())
         except (Exception, SystemExit) as error:
@@ -217,7 +217,7 @@ def _define_workflow(name: str, declared: Any, queue: str) -> None:
     _task_by_workflow[name] = declared
 
 
-class _Call:
+class _TaskAttempt:
     """One attempt of a task, in its step. Sends the signals.
 
     Attributes:

@@ -12,7 +12,7 @@ from django.conf import settings
 from django.core import checks
 
 from osprotocol._foundation.urls import is_postgres, is_server, is_url, path_of, text_of
-from osprotocol._runtime.django_connections import step_threads
+from osprotocol._runtime.django_connections import max_step_threads
 from osprotocol.connect import connect
 from osprotocol.errors import OSProtocolError
 
@@ -100,7 +100,7 @@ def _address_problems() -> Iterator[str]:
 
 def _thread_problems() -> Iterator[str]:
     try:
-        step_threads(1)
+        max_step_threads(1)
     except OSProtocolError as error:
         yield str(error)
 

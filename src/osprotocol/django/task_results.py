@@ -1,4 +1,4 @@
-"""A run as the `TaskResult` of Django's tasks framework."""
+"""A run as the `TaskResultCodec` of Django's tasks framework."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 from django.conf import settings
 from django.utils import timezone
 
-from osprotocol._values.tagged.data import name_of, subclass_named
+from osprotocol._values.tagged.data import stored_class_name, subclass_named
 from osprotocol.django import tasks_api
 from osprotocol.django._task_packages import package_of_task
 from osprotocol.errors import RunCancelledError, RunFailedError
@@ -88,7 +88,7 @@ def mark_successful(result: Any, value: Any, at: datetime | None) -> None:
 def mark_raised(result: Any, error: BaseException, at: datetime) -> None:
     """End a result with the task's exception."""
     text = "".join(traceback.format_exception(error))
-    _mark_failed(result, StoredError(exception_class_path=name_of(type(error)), traceback=text), at)
+    _mark_failed(result, StoredError(exception_class_path=stored_class_name(type(error)), traceback=text), at)
 
 
 def _mark_failed(result: Any, error: StoredError, at: datetime | None) -> None:
@@ -98,9 +98,9 @@ def _mark_failed(result: Any, error: StoredError, at: datetime | None) -> None:
 def _stored_error(snapshot: RunSnapshot, events: Sequence[Event]) -> StoredError:
     if snapshot.error is None or snapshot.status is RunStatus.CANCELLED:
         text = f"run {snapshot.id} was cancelled" + (f": {snapshot.cancel_reason}" if snapshot.cancel_reason else "")
-        return StoredError(exception_class_path=name_of(RunCancelledError), traceback=f"{text}\n")
+        return StoredError(exception_class_path=stored_class_name(RunCancelledError), traceback=f"{text}\n")
     failure: Any = next((event.data for event in reversed(events) if event.type == "step.failed"), {})
-    path = failure["raises"][0] if "raises" in failure else name_of(RunFailedError)
+    path = failure["raises"][0] if "raises" in failure else stored_class_name(RunFailedError)
     text = failure.get("traceback") or f"{snapshot.error.type}: {snapshot.error.message}"
     return StoredError(exception_class_path=path, traceback=f"{text}\n")
 

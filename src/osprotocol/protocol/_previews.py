@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, TypeVar
 
-from osprotocol._values.large import WHOLE_BYTES
+from osprotocol._values.large import MAX_INLINE_BYTES
 from osprotocol._values.redaction import MASK
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.events import Event, StepRecord
@@ -18,7 +18,7 @@ VALUE_FIELDS = ("input", "result", "value")
 
 def whole_bytes(holder: Holder) -> int:
     """The size of the large value that programs get whole; 0 if there is none, or if it stays a preview."""
-    return holder.large.size if holder.large is not None and holder.large.size <= WHOLE_BYTES else 0
+    return holder.large.size if holder.large is not None and holder.large.size <= MAX_INLINE_BYTES else 0
 
 
 def with_value(holder: Holder, value: Any) -> Holder:

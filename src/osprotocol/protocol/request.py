@@ -9,7 +9,7 @@ from pydantic import Field, PrivateAttr
 from typing_extensions import TypeVar
 
 from osprotocol._values.attachments import Attachment, attachments_in
-from osprotocol._values.redaction import with_marks
+from osprotocol._values.redaction import merge_secrets_schemas
 from osprotocol.documents import File
 from osprotocol.errors import ApprovalRejectedError, AttachmentNotFoundError, InvalidOptionError, NoClientError
 from osprotocol.protocol._observers import observer_by_id
@@ -154,7 +154,7 @@ class Request(Wire):
 
     @property
     def _redaction_schema(self) -> dict[str, Any] | None:
-        return with_marks(self.schema_, *self._annexes)
+        return merge_secrets_schemas(self.schema_, *self._annexes)
 
     @property
     def seen(self) -> str:

@@ -14,7 +14,7 @@ from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
 from osprotocol._tracing.error_log import is_outage
-from osprotocol._values.problems import path_of, shortened
+from osprotocol._values.problems import path_of, shorten_problems
 from osprotocol.errors import EngineError, InvalidValueError, NotSignedInError, OSProtocolError, UsageError
 from osprotocol.protocol.http import Problem
 from osprotocol.server.console import error_page
@@ -51,7 +51,7 @@ async def _on_error(request: Request, error: Exception) -> Response:
 async def _on_validation_error(request: Request, error: Exception) -> Response:
     """Handle an invalid path or query parameter."""
     assert isinstance(error, RequestValidationError)
-    problems = shortened([(path_of(item["loc"][1:]), str(item["msg"])) for item in error.errors()])
+    problems = shorten_problems([(path_of(item["loc"][1:]), str(item["msg"])) for item in error.errors()])
     sources = sorted({str(one["loc"][0]) for one in error.errors()})
     what = f"{' and '.join(sources)} of the request" if sources else "request"
     return await _on_error(request, InvalidValueError(what, problems))

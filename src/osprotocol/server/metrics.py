@@ -15,7 +15,7 @@ from prometheus_client.utils import floatToGoString
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from osprotocol._engine.views.durations import DURATION_BOUNDS_S, OUTCOMES
-from osprotocol._engine.views.statistics import Decisions
+from osprotocol._engine.views.statistics import DecisionTimes
 from osprotocol._foundation.clock import monotonic_s, to_datetime
 from osprotocol._lifecycle.step_limits import Reason
 from osprotocol._services.incidents.rules import find_incidents
@@ -83,7 +83,7 @@ class Metrics:
         self,
         statistics: Statistics,
         problems: int,
-        decisions: Decisions,
+        decisions: DecisionTimes,
         survey: Survey,
         skipping_since: Mapping[str, int],
         durations: Mapping[tuple[str, str, int], tuple[int, int]],

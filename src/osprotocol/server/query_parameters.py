@@ -9,7 +9,7 @@ from fastapi.dependencies.models import Dependant
 from fastapi.routing import APIRoute
 from starlette.datastructures import QueryParams
 
-from osprotocol._values.problems import shortened
+from osprotocol._values.problems import shorten_problems
 from osprotocol.errors import InvalidOptionError, InvalidValueError
 
 _MAX_NAME_CHARACTERS = 40
@@ -29,7 +29,7 @@ def check_query(request: Request) -> None:
     if unknown:
         advice = f"use {', '.join(sorted(known))}" if known else "this path has none"
         problems = [(f"$.{name[:_MAX_NAME_CHARACTERS]}", f"is not a known parameter; {advice}") for name in unknown]
-        raise InvalidValueError("query of the request", shortened(problems))
+        raise InvalidValueError("query of the request", shorten_problems(problems))
 
 
 def check_one_workflow(query: QueryParams) -> None:

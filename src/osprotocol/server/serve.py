@@ -19,7 +19,7 @@ from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._services.incidents.watch import IncidentWatch
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol._services.webhooks.dispatcher import WebhookSupervisor
-from osprotocol._store.callback_urls import ADDRESS, SECRET
+from osprotocol._store.callback_urls import ADDRESS_SETTING, SECRET_SETTING
 from osprotocol.client import Client
 from osprotocol.errors import EngineError
 from osprotocol.server.app import create_app
@@ -206,8 +206,8 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
 
 async def make_known(books: Services, address: str) -> None:
     """Keep where the server is reached, for sign-in links and for the services that steps call."""
-    await books.settings.set(ADDRESS, address)
-    await books.settings.set(SECRET, books.database.ids.secret(), only_new=True)
+    await books.settings.set(ADDRESS_SETTING, address)
+    await books.settings.set(SECRET_SETTING, books.database.ids.secret(), only_new=True)
 
 
 def address_of(settings: ServerSettings) -> str:

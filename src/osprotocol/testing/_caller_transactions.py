@@ -11,7 +11,7 @@ from osprotocol._foundation.extras import require_extra
 from osprotocol._postgres.caller.kinds import call_as_caller, kind_of, reject_async, usable_kind_of
 
 if TYPE_CHECKING:
-    from osprotocol._postgres.caller.status import Server, Status
+    from osprotocol._postgres.caller.status import CallerServer, CommitStatus
 
 
 class CallerTransaction(Protocol):
@@ -23,7 +23,7 @@ class CallerTransaction(Protocol):
 
     identity: object
 
-    def status(self) -> Status:
+    def status(self) -> CommitStatus:
         """Return the status now, in any thread. It is ``aborted`` also after a rollback to an earlier savepoint."""
 
 
@@ -32,7 +32,7 @@ class CallerTransactions:
 
     def __init__(self) -> None:
         self._cleanups = ExitStack()
-        self._server_by_parameters: dict[str, Server] = {}
+        self._server_by_parameters: dict[str, CallerServer] = {}
         self._lock = threading.Lock()
 
     def close(self) -> None:
@@ -49,10 +49,10 @@ class CallerTransactions:
         found: CallerTransaction
         kind = usable_kind_of(connection)
         if kind == "async psycopg":
-            from osprotocol._postgres.caller.status import parameters_of, read_position
+            from osprotocol._postgres.caller.status import parameters_of, read_transaction_ids
 
-            position = await read_position(connection)
-            found = self._server(parameters_of(connection)).transaction_at(position)
+            position = await read_transaction_ids(connection)
+            found = self._server(parameters_of(connection)).transaction_from_ids(position)
         elif kind == "async sqlalchemy":
             is_scoped_session = callable(connection)
             found = await (connection() if is_scoped_session else connection).run_sync(self._of_sqlalchemy)
@@ -91,17 +91,19 @@ class CallerTransactions:
     def _on_server(self, connection: Any, way_in: Any) -> CallerTransaction:
         """Let PostgreSQL follow the transaction. `way_in` is the driver's connection, or the parameters of one."""
         require_extra("postgres", "a start in a transaction of PostgreSQL")
-        from osprotocol._postgres.caller.status import parameters_of, read_position
+        from osprotocol._postgres.caller.status import parameters_of, read_transaction_ids
 
-        position = read_position(connection)
-        return self._server(way_in if isinstance(way_in, dict) else parameters_of(way_in)).transaction_at(position)
+        position = read_transaction_ids(connection)
+        return self._server(way_in if isinstance(way_in, dict) else parameters_of(way_in)).transaction_from_ids(
+            position
+        )
 
-    def _server(self, parameters: dict[str, Any]) -> Server:
-        from osprotocol._postgres.caller.status import Server
+    def _server(self, parameters: dict[str, Any]) -> CallerServer:
+        from osprotocol._postgres.caller.status import CallerServer
 
         name = repr(parameters)
         with self._lock:
             if name not in self._server_by_parameters:
-                server = self._server_by_parameters[name] = Server(parameters)
+                server = self._server_by_parameters[name] = CallerServer(parameters)
                 self._cleanups.callback(server.close)
             return self._server_by_parameters[name]

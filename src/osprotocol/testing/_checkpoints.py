@@ -81,7 +81,7 @@ class Saves:
             self.on_cut()
 
         def store_if_ended() -> None:
-            if step._is_over or step._is_left:
+            if step._is_over or step._is_run_leaving:
                 store()
 
         vars(step).update(keep_checkpoint=keep_and_count, store_checkpoint=store_if_ended)

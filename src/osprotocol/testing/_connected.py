@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from osprotocol._blocking.call import Call
+from osprotocol._blocking.call import BlockingCall
 from osprotocol._client.current import Connected
 from osprotocol._foundation.clock import SystemClock
 
@@ -24,7 +24,7 @@ def call_on_loop(known: Connected, function: Callable[[], Coroutine[Any, Any, No
     if _can_run_here(known):
         known.loop.run_until_complete(known.loop.create_task(function(), context=known.variables.copy()))
     else:
-        Call(known.loop, function, known.variables).wait()
+        BlockingCall(known.loop, function, known.variables).wait()
 
 
 def _runs_elsewhere(known: Connected) -> bool:

@@ -16,7 +16,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 from osprotocol._engine.runs import overflow
-from osprotocol._engine.runs.admission import SIDE
+from osprotocol._engine.runs.admission import SIDE_QUEUE_SUFFIX
 from osprotocol._foundation.clock import US_PER_MS, Clock
 from osprotocol._foundation.ids import derived_id
 from osprotocol._lifecycle.commands import Start
@@ -267,7 +267,9 @@ class _StoreOfEngine:
         for pending in self._starts.in_progress(lambda held: held.line == start.line and overflow.is_due(held, now)):
             if pending.transaction.identity == identity:
                 active.append((pending.start.key, pending.start.id, pending.start.workflow, True))
-        [(recent,)] = rows(_RECENT_STARTS, (start.line, f"{start.line}{SIDE}", now - quota.per_ms * US_PER_MS))
+        [(recent,)] = rows(
+            _RECENT_STARTS, (start.line, f"{start.line}{SIDE_QUEUE_SUFFIX}", now - quota.per_ms * US_PER_MS)
+        )
         queued = sum(is_queued for *_, is_queued in active)
         is_full = quota.runs is not None and len(active) >= quota.runs
         is_rate_exhausted = quota.starts is not None and queued + recent >= quota.starts

@@ -88,13 +88,13 @@ class FixtureMember(Member):
 
     def hold(self) -> None:
         """Execute nothing until `release`, so that a test can mock the steps of the runs that it begins with."""
-        self._is_held, self.engine.worker.accepts = True, False
+        self._is_held, self.engine.worker.accepts_runs = True, False
 
     def release(self) -> None:
         """Take up the runs, timers and schedules of the database, if they are held."""
         if self._is_held:
             worker = self.engine.worker
-            self._is_held, worker.accepts = False, True
+            self._is_held, worker.accepts_runs = False, True
             worker.claimer.on_joined()
             worker.on_joined()
 
@@ -104,7 +104,7 @@ class FixtureMember(Member):
             return
         self._ceded = queues
         worker = self.engine.worker
-        worker.left.clear()
+        worker.skipped_event_by_run.clear()
         worker.claimer.on_joined()
         if queues:
             for attempt in list(worker.attempts.values()):
@@ -114,7 +114,7 @@ class FixtureMember(Member):
         if self._ceded:
             run = transaction.state(key)
             if (run.queue or find_workflow(run.workflow).queue) in self._ceded:
-                self.engine.worker.left[key] = run.event
+                self.engine.worker.skipped_event_by_run[key] = run.event
                 return
         self._claim(transaction, key)
 

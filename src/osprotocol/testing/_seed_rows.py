@@ -11,7 +11,7 @@ from typing import Any
 
 from osprotocol._foundation.clock import US_PER_S
 from osprotocol._lifecycle.schedules import tick_of
-from osprotocol._sqlite.database import migrate, open_connection, open_reader, tables_of, translated
+from osprotocol._sqlite.database import migrate, open_connection, open_reader, tables_of, translate_errors
 from osprotocol._store.queries import DEATHS
 from osprotocol._values.json import decode
 
@@ -150,7 +150,7 @@ def _selecting(execute: Callable[[str], Iterable[Any]], prefix: str) -> Select:
 
 @contextmanager
 def _snapshot_of_file(path: Path) -> Iterator[Select]:
-    with translated(path), closing(open_reader(path)) as file, file:
+    with translate_errors(path), closing(open_reader(path)) as file, file:
         yield _selecting(file.execute, "")
 
 
@@ -160,7 +160,7 @@ def _snapshot_of_schema(address: Any) -> Iterator[Select]:
     from osprotocol._postgres.queries import Queries
 
     with (
-        connection.translated(address.shown),
+        connection.translating_errors(address.display_url),
         closing(connection.Connection(address, Queries(address.schema))) as server,
     ):
         server.begin_long(is_snapshot=True)
@@ -198,7 +198,7 @@ def write_rows(path: Path, copies: list[Rows]) -> None:
     # A message names the newest event before it, which may be one of a run that is left behind.
     last_event = max((event["id"] for event in rows["journal"]), default=0)
     rows["messages"] = [row | {"event": min(row["event"], last_event)} for row in rows["messages"]]
-    with translated(path), closing(open_connection(path, "off")) as file, file:
+    with translate_errors(path), closing(open_connection(path, "off")) as file, file:
         if any(run["owner"] is not None for run in rows["runs"]):  # they are taken over, as after a crash
             file.execute(_ADD_STOPPED_WORKER)
             worker = file.last_insert_rowid()

@@ -169,6 +169,6 @@ async def plant(engine: Any, copies: list[Any]) -> None:
     await engine.writer.drain()
     with store.lock:
         write_rows(store.path, copies)
-        store._opened = False  # or it would take their old events for news, and call their callbacks again
-        store._notice(store._connected())
+        store._has_read_ids = False  # or it would take their old events for news, and call their callbacks again
+        store._collect_changes(store._checked_connection())
     await reap_dead(store, engine.writer, engine.worker.key)

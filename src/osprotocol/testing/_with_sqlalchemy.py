@@ -12,7 +12,7 @@ from sqlalchemy.orm import Session, scoped_session
 from sqlalchemy.sql.expression import SavepointClause
 
 if TYPE_CHECKING:
-    from osprotocol._postgres.caller.status import Status
+    from osprotocol._postgres.caller.status import CommitStatus
 
 
 def connection_of(given: Any) -> tuple[Connection, Session | None]:
@@ -52,7 +52,7 @@ class ObservedTransaction:
         self.identity: object = self._transaction
         self._later_savepoints: set[str] = set()
         self._is_committing = False
-        self._status: Status = "committed" if connection._is_autocommit_isolation() else "in progress"
+        self._status: CommitStatus = "committed" if connection._is_autocommit_isolation() else "in progress"
         self._listen(connection, "after_execute", self._on_statement)
         self._listen(connection, "rollback_savepoint", self._on_rollback_to)
         self._listen(connection, "rollback", lambda _: self._end("aborted"))
@@ -61,7 +61,7 @@ class ObservedTransaction:
         if session is not None:
             self._listen(session, "after_commit", self._on_session_commit)
 
-    def status(self) -> Status:
+    def status(self) -> CommitStatus:
         """Return the status now, in any thread."""
         # The event precedes the commit, which may still fail. Afterwards, the transaction is no longer active.
         if self._is_committing and not self._transaction.is_active and self._status == "in progress":
@@ -72,7 +72,7 @@ class ObservedTransaction:
         event.listen(target, name, listener)
         self._cleanups.callback(event.remove, target, name, listener)
 
-    def _end(self, status: Status) -> None:
+    def _end(self, status: CommitStatus) -> None:
         if self.status() == "in progress":
             self._status = status
 

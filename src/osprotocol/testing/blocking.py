@@ -19,7 +19,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from osprotocol._blocking.background import background, close_clients
-from osprotocol._blocking.call import Call
+from osprotocol._blocking.call import BlockingCall
 from osprotocol._blocking.client import BlockingClient
 from osprotocol._blocking.routes import ConnectedRoute, Route, route_by_client
 from osprotocol._client.current import connected
@@ -264,8 +264,8 @@ def _open(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[BlockingVirt
             clock.turns.remove()
 
     with ExitStack() as stack:
-        stack.callback(lambda: Call(loop, close_client, Context()).wait())
-        route = Call(loop, open_client, Context()).wait()
+        stack.callback(lambda: BlockingCall(loop, close_client, Context()).wait())
+        route = BlockingCall(loop, open_client, Context()).wait()
         route_by_client[client] = _ApplicationRoute(route)
         stack.callback(route_by_client.pop, client)
         applications = Applications(client, clock, test_thread)

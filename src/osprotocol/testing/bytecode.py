@@ -9,7 +9,7 @@ from types import CodeType
 from typing import Any, NamedTuple
 
 from osprotocol._introspection.bytecode import codes_in
-from osprotocol._values.inspection.annotations import code_of as _function_of
+from osprotocol._values.inspection.annotations import underlying_function as _function_of
 
 _CHANGING = frozenset(("append", "appendleft", "extend", "insert", "add", "update", "clear", "discard", "remove"))
 _LOADS = frozenset(("LOAD_GLOBAL", "LOAD_DEREF"))

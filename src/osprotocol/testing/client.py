@@ -60,17 +60,19 @@ class _Activity:
         attempts = engine.worker.attempts.values()
         live = (one for one in attempts if not one.claim.is_over)
         is_running = any(attempt.pending_work.is_code_running for attempt in live)
-        is_settled = not (is_running or engine.worker.rehearsals) and not any(one.local(IdleChecks) for one in attempts)
+        is_settled = not (is_running or engine.worker.replay_checks_in_progress) and not any(
+            one.local(IdleChecks) for one in attempts
+        )
         return is_settled and not engine.worker.processes.is_starting and all(one.is_idle for one in parts)
 
     @property
     def is_quiet(self) -> bool:
         worker, callbacks = self._engine.worker, self._engine.callbacks
-        return self.is_idle and not worker.executing and not worker.tasks.pending and not callbacks._runners
+        return self.is_idle and not worker.executing and not worker.tasks.pending and not callbacks._runner_by_run
 
     @property
     def moves(self) -> int:
-        return int(self._engine.writer.round + self._engine.readers.answered) + self._people.moves
+        return int(self._engine.writer.round + self._engine.readers.finished_count) + self._people.moves
 
 
 class VirtualClient(Client):
@@ -183,27 +185,27 @@ async def drop(engine: Any) -> None:
     """Take an embedded engine out of this process without any of its goodbyes."""
     engine.router.feed.stop()
     engine.timers.stop()
-    engine.callbacks.standby.stop()
-    engine.worker.accepts = False
+    engine.callbacks.fallback.stop()
+    engine.worker.accepts_runs = False
     engine._on_commit = engine.writer._on_commit = lambda group: None
     engine.writer._queue.clear()
-    engine.writer._stopping = True  # a dead process tells nothing of what its steps did last
-    engine.run_logs._waiting.clear()
+    engine.writer._is_closed = True  # a dead process tells nothing of what its steps did last
+    engine.run_logs._buffered_rows.clear()
     membership = engine._membership
     if membership is not None:
         membership._stopped = True
-        if membership._handle is not None:
-            membership._handle.cancel()
+        if membership._check_timer is not None:
+            membership._check_timer.cancel()
     attempts = [*engine.worker.attempts.values(), *engine.worker.warm]
     tasks = [task for attempt in attempts for task in attempt.scheduler.branches]
     engine.worker.warm.clear()
     for attempt in attempts:
         attempt.eviction.fence()
-    spawned = [*engine.worker.tasks.pending, *engine.callbacks._runners.values()]
+    spawned = [*engine.worker.tasks.pending, *engine.callbacks._runner_by_run.values()]
     for task in spawned:
         task.cancel()
     await asyncio.gather(*tasks, *spawned, return_exceptions=True)
-    engine.run_logs._waiting.clear()
+    engine.run_logs._buffered_rows.clear()
     engine.writer._queue.clear()
     await engine.writer.drain()
     if membership is not None:

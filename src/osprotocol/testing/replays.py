@@ -10,7 +10,7 @@ from typing import Any
 
 from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._runtime.replay_check import ReplayCheck
-from osprotocol._runtime.stored.events import SETTING_ASIDE
+from osprotocol._runtime.stored.events import SET_ASIDE_EVENTS
 from osprotocol.testing.leaves import Leaves, first_difference, shown
 from osprotocol.testing.places import is_written_by_user
 from osprotocol.testing.trials import Trial
@@ -28,7 +28,7 @@ class _Replayed(ReplayCheck, Placed):
     def __init__(self, trial: Trial, ending: Ending) -> None:
         state = ending.state
         events = [one for one in trial.events[state.key] if one.number >= state.chapter]
-        ends = {*SETTING_ASIDE, CONTINUED}
+        ends = {*SET_ASIDE_EVENTS, CONTINUED}
         later = (at for at, event in enumerate(events) if event.number > state.event and event.type in ends)
         super().__init__(trial.engine.worker, ending.workflow, state, events[: next(later, None)])
         self.places = {}

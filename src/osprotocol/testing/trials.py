@@ -19,7 +19,7 @@ from osprotocol._lifecycle.holds import is_undo_request
 from osprotocol._lifecycle.state import START_STEP, Event, RequestState, RunState
 from osprotocol._run import Run
 from osprotocol._runtime.hosting.hosted import IdleChecks
-from osprotocol._runtime.stored.events import COMPLETIONS
+from osprotocol._runtime.stored.events import OUTCOME_EVENTS
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
@@ -166,7 +166,7 @@ class Trial:
         return frozenset(
             (
                 self.notes.runs.get(self.states[key].id, ""),
-                tuple(one.position for one in events if one.type in COMPLETIONS),
+                tuple(one.position for one in events if one.type in OUTCOME_EVENTS),
             )
             for key, events in self.events.items()
         )
@@ -226,7 +226,7 @@ class Trial:
         """
         finish(transaction)
         points = []
-        for altered in transaction.altered:
+        for altered in transaction.dirty_runs:
             for event in altered.events:
                 point = Point(
                     Spot(self.notes.runs.get(altered.state.id, ""), event.position or ""), event.type, event.name, 0
@@ -293,7 +293,7 @@ class Trial:
         if (
             not (engine.writer.is_idle and engine.readers.is_idle)
             or engine.worker.tasks.pending
-            or engine.callbacks._runners
+            or engine.callbacks._runner_by_run
         ):
             return False
         return not any(

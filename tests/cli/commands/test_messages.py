@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol._store.callback_urls import ADDRESS
+from osprotocol._store.callback_urls import ADDRESS_SETTING
 from tests.cli.conftest import Osp
 from tests.services.opening import open_services
 
@@ -73,7 +73,7 @@ def add(osp: Osp, monkeypatch: pytest.MonkeyPatch, secret: str, *words: str) -> 
 def test_the_path_of_a_receiver_has_the_prefix_of_the_server(osp: Osp, monkeypatch: pytest.MonkeyPatch) -> None:
     async def serve_once() -> None:
         services = await open_services(Path(".osp", "runs.db"))
-        await services.settings.set(ADDRESS, "https://example.com/ops")
+        await services.settings.set(ADDRESS_SETTING, "https://example.com/ops")
         await services.engine.close()
 
     words = ("secret", "pay", "--scheme", "stripe", "--key", "id")

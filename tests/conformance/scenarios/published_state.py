@@ -97,7 +97,10 @@ async def state_outlasts_chapters_and_a_retry(h):
             await ctx.continue_with(number + 1)
         await ctx.step(shaky.step)
 
-    with mock.patch.object(limits, "EARLIER_EVENTS_PER_RUN", 10), mock.patch.object(chapters, "_AT_ONCE", 5):
+    with (
+        mock.patch.object(limits, "EARLIER_EVENTS_PER_RUN", 10),
+        mock.patch.object(chapters, "_EVENTS_PER_DELETION", 5),
+    ):
         execution = await h.start(flow, 0)
         await h.error(execution, RunFailedError)
     retry = await execution.retry()

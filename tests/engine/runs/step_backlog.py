@@ -4,10 +4,10 @@ from osprotocol import task
 from osprotocol._client.engine_access import engine_of
 from osprotocol._engine.runs import step_queues
 from osprotocol._lifecycle.policy import Quota
-from osprotocol._lifecycle.step_limits import LimitedCall, StepSlot, line_of
+from osprotocol._lifecycle.step_limits import LimitedCall, StepSlot, step_queue_name
 
 MOST_PAGES = 50
-LINE = line_of("api", None)
+LINE = step_queue_name("api", None)
 _BATCH = 200
 _TENANTS = 10_000
 _DELETED_RUN = 1 << 40
@@ -63,7 +63,7 @@ class Backlog:
         def pick(transaction):
             before = self._pages(transaction)
             queue = step_queues._open(transaction, LINE)
-            assert len(queue._heads(2)) == 2
+            assert len(queue._first_waiting(2)) == 2
             return self._pages(transaction) - before
 
         return await self._engine.writer.execute(pick)

@@ -75,8 +75,8 @@ async def test_events_are_counted_in_each_chapter(monkeypatch: pytest.MonkeyPatc
 async def check_the_past(client: testing.VirtualClient, monkeypatch: pytest.MonkeyPatch) -> None:
     """A run of many chapters keeps its first event and the newest; and no message comes twice."""
     monkeypatch.setattr(limits, "EARLIER_EVENTS_PER_RUN", 100)
-    monkeypatch.setattr(chapters, "_AT_ONCE", 20)
-    monkeypatch.setattr(chapters, "KEPT_US", -1)
+    monkeypatch.setattr(chapters, "_EVENTS_PER_DELETION", 20)
+    monkeypatch.setattr(chapters, "MIN_RETENTION_US", -1)
     execution = await client.create_run(chat, 0).start()
     for number in range(60):
         await execution.send("word", f"{number}")
@@ -96,7 +96,7 @@ async def check_the_past(client: testing.VirtualClient, monkeypatch: pytest.Monk
 async def check_large_values(client: testing.VirtualClient, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each chapter gets a large input; those of chapters that are deleted go too."""
     monkeypatch.setattr(limits, "EARLIER_EVENTS_PER_RUN", 40)
-    monkeypatch.setattr(chapters, "_AT_ONCE", 10)
+    monkeypatch.setattr(chapters, "_EVENTS_PER_DELETION", 10)
     execution = await client.create_run(pages, 1, "1" * 70_000).start()
     assert await execution.result == 60
     [(kept,)] = engine_of(client).store.loop_reader.rows("SELECT count(DISTINCT digest) FROM large_values")
@@ -153,7 +153,7 @@ async def test_two_messages_at_once_reach_two_chapters() -> None:
 async def test_a_loop_without_end_takes_no_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     """A run that only begins chapters leaves the loop to others, and nothing behind."""
     monkeypatch.setattr(limits, "EARLIER_EVENTS_PER_RUN", 100)
-    monkeypatch.setattr(chapters, "_AT_ONCE", 100)
+    monkeypatch.setattr(chapters, "_EVENTS_PER_DELETION", 100)
 
     async def reach(number: int) -> None:
         async for event in execution.events(execution.snapshot.event):

@@ -1,13 +1,13 @@
 """The periods between the lifetimes of workers."""
 
-from osprotocol._engine.runs.downtime import Lifetime, downtimes_of
+from osprotocol._engine.runs.downtime import WorkerLifetime, downtimes_of
 from osprotocol._runtime.versions import Peer
 
 NOW = 100
 
 
 def _worker(status, started_at, seen_at, ended_at=None):
-    return Lifetime(Peer(started_at, "", seen_at, "{}", None, 0, None), status, started_at, ended_at)
+    return WorkerLifetime(Peer(started_at, "", seen_at, "{}", None, 0, None), status, started_at, ended_at)
 
 
 def _before_a_successor(*workers, are_alive=True):

@@ -49,7 +49,7 @@ async def test_a_new_message_reaches_a_run_that_old_code_parked(deployed, key, i
 
 
 async def test_a_worker_finds_the_unread_message_of_a_retry_beyond_its_first_batch(deployed, monkeypatch):
-    monkeypatch.setattr(versions, "_AT_ONCE", 1)
+    monkeypatch.setattr(versions, "_BATCH_SIZE", 1)
     async with deployed("1") as (client, run):
         await run.cancel(graceful=False)
         await run.retry()

@@ -43,7 +43,7 @@ async def test_a_backup_has_the_files(tmp_path):
 @pytest.mark.slow
 async def test_old_chapters_take_their_files_and_leave_those_of_newer_ones(tmp_path, monkeypatch):
     monkeypatch.setattr(limits, "EARLIER_EVENTS_PER_RUN", 20)
-    monkeypatch.setattr("osprotocol._engine.runs.chapters._AT_ONCE", 10)
+    monkeypatch.setattr("osprotocol._engine.runs.chapters._EVENTS_PER_DELETION", 10)
     async with connect(tmp_path / "runs.db") as client:
         await (await client.start(chapters)).attend(lambda request: request.approve())
         kept = await client.requests(open=False)

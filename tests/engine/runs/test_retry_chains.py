@@ -11,7 +11,7 @@ import apsw
 import pytest
 
 from osprotocol import ApprovalConfig, Context, Execution, current_step, step, testing, workflow
-from osprotocol._engine.runs.reapproval import Review, deny_all
+from osprotocol._engine.runs.reapproval import DecisionReview, deny_all
 from osprotocol._lifecycle.request_checks import approval_request
 from osprotocol._store.transaction import Transaction
 from tests.services.opening import engine_of
@@ -112,6 +112,6 @@ async def test_reviews_of_one_chain_agree_on_the_gate_of_its_first_run(is_gated:
         def review(transaction: Transaction) -> list[bool]:
             shared: dict[int, bool] = {}
             states = [transaction.find(run.id) for run in runs[::order]]
-            return [Review(transaction, deny_all, shared).has_decisions(state) for state in states if state]
+            return [DecisionReview(transaction, deny_all, shared).has_decisions(state) for state in states if state]
 
         assert await engine.writer.execute(review) == [is_gated] * 4

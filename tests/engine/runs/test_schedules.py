@@ -43,7 +43,7 @@ def test_zones_need_no_files_of_the_system() -> None:
     before = TZPATH
     reset_tzpath([])
     try:
-        assert check_rule("@daily", "US/Samoa", 0).next(0) == 11 * 3_600_000_000
+        assert check_rule("@daily", "US/Samoa", 0).next_tick(0) == 11 * 3_600_000_000
     finally:
         reset_tzpath(before)
 

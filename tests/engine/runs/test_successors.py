@@ -210,7 +210,7 @@ async def test_a_prune_checks_each_earlier_retry_once():
             run = await run.retry()
         await run.wait()
         await client.clock.advance(1)
-        client._engine.store._writer.set_exec_trace(lambda cursor, sql, bindings: not asked.append(sql))
+        client._engine.store._write_connection.set_exec_trace(lambda cursor, sql, bindings: not asked.append(sql))
         assert await client.prune(older_than=0) == runs
     # Each family is read for its own sake, and as the predecessor of others.
     assert runs <= sum("FROM family" in sql for sql in asked) <= 2 * runs

@@ -127,7 +127,7 @@ async def test_where_each_run_is_looked_at_only_the_newest_columns_are_counted(m
             await client.clock.advance(HOUR)
         period: dict[str, Any] = {"ended_after": began, "ended_before": began + 4 * HOUR, "columns": 4}
         for most, counts in ((4, [0, 1, 0, 1]), (2, [0, 1]), (0, [1])):
-            monkeypatch.setattr(failures, "_READ_RUNS", most)
+            monkeypatch.setattr(failures, "_MAX_SCANNED_RUNS", most)
             found = await client.histogram(label="team=red", **period)
             assert [one.completed for one in found.columns] == counts
             assert found.columns[-1].end == began + 4 * HOUR
@@ -144,7 +144,7 @@ async def test_runs_of_a_long_period_are_listed_from_its_end(monkeypatch: pytest
             await client.clock.advance(HOUR)
         chosen: dict[str, Any] = {"ended_after": began + HOUR, "ended_before": began + 4 * HOUR, "children": False}
         for most in (20_000, 2):
-            monkeypatch.setattr("osprotocol._engine.views.lists._FEW", most)
+            monkeypatch.setattr("osprotocol._engine.views.lists._MAX_CANDIDATE_KEYS", most)
             pages = [run.id async for run in client.runs(**chosen, limit=2)]
             first = await client.runs(**chosen, limit=2)
             second = await client.runs(**chosen, limit=2, cursor=first.next_cursor)
@@ -187,11 +187,11 @@ def test_what_is_counted_is_found_by_an_index(tmp_path: Any) -> None:
         asked.append(sql)
         return True
 
-    store.loop_reader.reader.set_exec_trace(trace)
+    store.loop_reader.connection.set_exec_trace(trace)
     chosen = Filter(ended_after=datetime(2026, 1, 1, tzinfo=UTC))
     now = 2 * 10**15
-    failures.histogram(store.loop_reader, chosen, 48, DIALECT, now)
-    failures.failures(store.loop_reader, chosen, 48, DIALECT, now)
+    failures.read_histogram(store.loop_reader, chosen, 48, DIALECT, now)
+    failures.read_failures(store.loop_reader, chosen, 48, DIALECT, now)
     store.close()
     counted, failed = asked
     assert any("SEARCH r USING COVERING INDEX runs_ended" in line for line in plan(counted)), plan(counted)

@@ -13,7 +13,7 @@ import pytest
 
 from osprotocol import Context, RunStatus, step, workflow
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._engine.views.statistics import count_decisions
+from osprotocol._engine.views.statistics import read_decision_times
 from osprotocol._foundation.clock import from_datetime
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
@@ -200,10 +200,10 @@ async def test_counting_keeps_no_commit_from_leaving_the_log(tmp_path: Path) -> 
         await client.statistics()
         await (await client.create_run(quick).start()).wait()
         await engine.writer.drain()
-        sqlite_of(engine).loop_reader.reader.set_busy_timeout(0)
+        sqlite_of(engine).loop_reader.connection.set_busy_timeout(0)
         busy, _, _ = (
             sqlite_of(engine)
-            .loop_reader.reader.execute("PRAGMA query_only = 0; PRAGMA wal_checkpoint(TRUNCATE)")
+            .loop_reader.connection.execute("PRAGMA query_only = 0; PRAGMA wal_checkpoint(TRUNCATE)")
             .fetchall()[0]
         )
         assert busy == 0
@@ -279,7 +279,7 @@ async def test_a_full_disk_is_a_problem_until_there_is_space(tmp_path: Path) -> 
     """It is named as such. A worker's own commit could meet the limit first."""
     async with opened(tmp_path, worker=False) as (_, engine, _clock):
         [(pages,)] = engine.store.loop_reader.rows("PRAGMA page_count")
-        sqlite_of(engine)._connected().execute(f"PRAGMA max_page_count = {pages}")
+        sqlite_of(engine)._checked_connection().execute(f"PRAGMA max_page_count = {pages}")
         [problem] = await engine.problems()
         assert "the disk is full" in problem
         # The connection that met the limit is given up; the next one has none.
@@ -293,7 +293,7 @@ async def test_a_database_that_is_locked_is_a_problem(tmp_path: Path, monkeypatc
     async with opened(tmp_path) as (client, engine, _):
         other = apsw.Connection(str(engine.store.path))
         other.execute("BEGIN IMMEDIATE")
-        monkeypatch.setattr("osprotocol._sqlite.store.BUSY_MS", 1)  # how long it waits before it gives up
+        monkeypatch.setattr("osprotocol._sqlite.store.BUSY_TIMEOUT_MS", 1)  # how long it waits before it gives up
         assert len(await engine.problems()) == 1
         with pytest.raises(StoreError):
             await client.create_run(quick).start()
@@ -317,4 +317,4 @@ async def test_messages_do_not_count_as_answers_of_people(tmp_path: Path) -> Non
         await clock.advance(2 * HOUR)
         found = await counted(engine)
         assert (found.median_wait_ms, found.open_requests) == (None, 1)
-        assert count_decisions(engine.store.loop_reader, engine.clock.now()) == ({}, 1)
+        assert read_decision_times(engine.store.loop_reader, engine.clock.now()) == ({}, 1)

@@ -30,9 +30,9 @@ def fact(function):
 
 async def check(fact, url, monkeypatch: pytest.MonkeyPatch) -> None:
     """Check a fact with workers that look for jams at once."""
-    monkeypatch.setattr(starvation, "_PATIENCE_S", 0)
-    monkeypatch.setattr(membership, "_ALONE_S", 0.01)
-    monkeypatch.setattr(membership, "_TAKEOVER_S", 0.01)
+    monkeypatch.setattr(starvation, "_REPORT_AFTER_S", 0)
+    monkeypatch.setattr(membership, "_ALONE_CHECK_INTERVAL_S", 0.01)
+    monkeypatch.setattr(membership, "_CHECK_INTERVAL_S", 0.01)
     go.set()
     thread_may_end.clear()
 
@@ -291,7 +291,7 @@ async def a_wait_is_stored_again_after_the_slots_were_restated(worker):
         await BY_NAME["in x"].start(["x"])
         await until_stuck(client, "x")
         engine = engine_of(client)
-        engine.worker.step_limits.restate_slots(engine.worker.key)
+        engine.worker.step_limits.resync_slots(engine.worker.key)
         await engine.worker.writer.drain()
         await until_it(lambda: stored_waits(client))
 

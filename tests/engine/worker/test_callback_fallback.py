@@ -11,8 +11,8 @@ async def test_a_closing_client_calls_what_a_silent_worker_has_not_claimed(monke
     async def order(ctx: Context) -> None:
         pass
 
-    monkeypatch.setattr(callback_fallback, "_CLOSING_WATCHED_S", 0)
-    monkeypatch.setattr(callback_fallback, "_SILENT_S", 3_600)
+    monkeypatch.setattr(callback_fallback, "_MAX_CLOSING_WATCH_S", 0)
+    monkeypatch.setattr(callback_fallback, "_MAX_SILENCE_S", 3_600)
     async with testing.connect() as worker, testing.connect(beside=worker, worker=False) as client:
         await worker.crash()
         liveness = type(client._engine.store.liveness)

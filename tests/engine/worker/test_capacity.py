@@ -22,8 +22,8 @@ gate = threading.Event()
 
 @pytest.fixture(autouse=True)
 def _two_threads(monkeypatch):
-    monkeypatch.setattr(threads, "step_threads", lambda concurrency: 2)
-    monkeypatch.setattr(capacity, "_PATIENCE_S", 0.01)
+    monkeypatch.setattr(threads, "max_step_threads", lambda concurrency: 2)
+    monkeypatch.setattr(capacity, "_CHECK_INTERVAL_S", 0.01)
     gate.clear()
     yield
     gate.set()
@@ -77,9 +77,9 @@ async def test_tasks_without_a_thread_stay_pending_and_hold_up_no_other_pool(tmp
 
 
 async def test_tasks_that_were_quick_and_turn_slow_go_to_another_worker(tmp_path, monkeypatch):
-    monkeypatch.setattr(capacity, "_AHEAD_US", 10**9)
+    monkeypatch.setattr(capacity, "_WORK_PER_SLOT_US", 10**9)
     async with working(tmp_path) as (client, first):
-        first.claimer.capacity._expected_us[export.name] = 1
+        first.claimer.capacity._expected_us_by_task[export.name] = 1
         ids = await client.start_many(export, range(8))
         await until(lambda: len(first.attempts) == 8)
         async with working(tmp_path) as (_, second):
@@ -88,9 +88,9 @@ async def test_tasks_that_were_quick_and_turn_slow_go_to_another_worker(tmp_path
 
 
 async def test_a_task_that_can_expire_is_not_claimed_ahead(tmp_path, monkeypatch):
-    monkeypatch.setattr(capacity, "_PATIENCE_S", 600)
+    monkeypatch.setattr(capacity, "_CHECK_INTERVAL_S", 600)
     async with working(tmp_path) as (client, worker):
-        worker.claimer.capacity._expected_us[export.name] = 1
+        worker.claimer.capacity._expected_us_by_task[export.name] = 1
         ids = await client.start_many(export.with_options(expires=600), range(8))
         assert await (await ping.start()).result == 1
         assert [one.status async for one in client.runs()].count("pending") == 6
@@ -132,10 +132,10 @@ async def waits_on_the_loop() -> int:
     ],
 )
 async def test_tasks_that_wait_for_tasks_and_fill_a_worker_are_stuck(tmp_path, monkeypatch, waiter, what):
-    monkeypatch.setattr(threads, "step_threads", lambda concurrency: 1)
+    monkeypatch.setattr(threads, "max_step_threads", lambda concurrency: 1)
     monkeypatch.setenv("PYTHON_CPU_COUNT", "1")
-    monkeypatch.setattr(starvation, "_PATIENCE_S", 0)
-    monkeypatch.setattr(membership, "_ALONE_S", 0.01)
+    monkeypatch.setattr(starvation, "_REPORT_AFTER_S", 0)
+    monkeypatch.setattr(membership, "_ALONE_CHECK_INTERVAL_S", 0.01)
     async with working(tmp_path, concurrency=1 if what == "slots" else 9) as (client, _):
         execution = await waiter.start()
 
@@ -152,9 +152,9 @@ async def test_tasks_that_wait_for_tasks_and_fill_a_worker_are_stuck(tmp_path, m
 async def test_a_step_that_still_waits_after_its_code_has_ended_does_not_stop_the_checks():
     rig, slots, on_room = Rig(), Slots(0), Mock()
     capacity = Capacity(Mock(attempts={}, running=Mock(steps=())), on_room, Mock())
-    capacity.scarce["threads"] = slots
+    capacity.scarce_pools["threads"] = slots
     await rig.start(lambda branch: slots.wait(rig.scheduler, branch))
     rig.claim.move("end")
-    capacity._check()
-    capacity._check()
+    capacity._release_waiting_runs()
+    capacity._release_waiting_runs()
     assert on_room.call_count == 2

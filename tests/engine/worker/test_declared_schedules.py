@@ -50,7 +50,7 @@ class Site:
         for client in self._workers:
             if not client._engine._closed:
                 client._engine._membership._revision = None
-                await client._engine._membership._reap_dead()
+                await client._engine._membership._refresh_workers()
         return [one.info.rule_text for one in await self.client.schedules()]
 
     async def info(self):

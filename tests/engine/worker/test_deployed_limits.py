@@ -60,7 +60,7 @@ def worker(status: str, code: str, runs: int | None) -> tuple[str, dict[str, Any
 )
 def test_the_newest_living_code_decides(workers: list[Any], expected: str) -> None:
     """Code is as old as the first worker that had it."""
-    assert deployed_limits._newest([*map(deployed_limits._WorkerLimits._make, workers)], NAME) == expected
+    assert deployed_limits._newest_limit([*map(deployed_limits._WorkerLimits._make, workers)], NAME) == expected
 
 
 async def test_starts_by_old_code_follow_the_deployed_limit() -> None:
@@ -86,8 +86,8 @@ async def test_a_limit_that_is_defined_after_the_connection_applies_at_once(tmp_
 @pytest.mark.slow
 async def test_more_are_admitted_than_one_commit_takes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """No run has to end for that."""
-    monkeypatch.setattr(admission, "_AT_ONCE", 2)
-    monkeypatch.setattr(deployed_limits, "_AT_ONCE", 2)
+    monkeypatch.setattr(admission, "_MAX_ADMITTED_PER_COMMIT", 2)
+    monkeypatch.setattr(deployed_limits, "_BATCH_SIZE", 2)
     flow = define(Limit(1, name="before"))
     async with testing.connect(path=tmp_path / "runs.db") as client:
         for _ in range(8):
@@ -195,7 +195,10 @@ async def test_a_key_changes_with_the_code_around_it(tmp_path: Path, old: dict[s
 def test_the_same_code_has_the_same_limit_in_every_process(tmp_path: Path) -> None:
     """The order of a set literal differs between these processes."""
     write(tmp_path / "flows.py")
-    show = "import flows; from osprotocol._engine.worker.deployed_limits import declared; print(declared(flows.waits))"
+    show = (
+        "import flows; from osprotocol._engine.worker.deployed_limits import declared_limit; "
+        "print(declared_limit(flows.waits))"
+    )
     shown = {
         subprocess.check_output([sys.executable, "-c", show], cwd=tmp_path, env={**os.environ, "PYTHONHASHSEED": seed})
         for seed in "12"

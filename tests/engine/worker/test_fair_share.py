@@ -44,9 +44,10 @@ async def workers(database, concurrencies, selected=None):
 
         def know_each_other():
             return all(
-                len(client._engine._membership._living) == len(clients)
+                len(client._engine._membership._live_workers) == len(clients)
                 and all(
-                    not selected or "shared-page" not in peer.workflows for peer in client._engine._membership._living
+                    not selected or "shared-page" not in peer.workflows
+                    for peer in client._engine._membership._live_workers
                 )
                 and client._engine.worker.claimer._is_drained
                 for client in clients

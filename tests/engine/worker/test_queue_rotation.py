@@ -135,12 +135,12 @@ async def test_each_of_several_workers_takes_from_all_queues(url):
 
 
 async def test_tasks_that_were_claimed_ahead_as_quick_ones_give_way_if_they_are_slow(url, monkeypatch):
-    monkeypatch.setattr(capacity, "_PATIENCE_S", 0.01)
+    monkeypatch.setattr(capacity, "_CHECK_INTERVAL_S", 0.01)
     async with worker(url) as client:
         await client.pause_queue("a")
         await send(url, held, "a1 a2 a3 a4")
         booked = client._engine.worker.claimer.capacity
-        booked._expected_us[held.name] = 1
+        booked._expected_us_by_task[held.name] = 1
         await client.resume_queue("a")
         await until(lambda: begun and len(booked.workflow_by_run) == 1)
         await send(url, held, "b1")

@@ -40,7 +40,7 @@ async def undecided_timeout() -> AsyncIterator[None]:
 
 
 async def test_undecided_timeouts_that_fill_a_batch_keep_no_other_timer_waiting(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr(timers, "_DUE_AT_ONCE", 1)
+    monkeypatch.setattr(timers, "_MAX_BATCH_SIZE", 1)
     async with connect(tmp_path / "runs.db", durability="off"), undecided_timeout(), undecided_timeout():
         delayed = await returns.with_options(start_at=0.05).start()
         assert await asyncio.wait_for(delayed.result, PATIENCE_S) == "done"
@@ -52,9 +52,9 @@ async def test_a_sweep_does_not_write_a_run_whose_timeout_is_undecided(tmp_path)
         engine = engine_of(client)
 
         def sweep(transaction) -> tuple[list[int], bool]:
-            before = list(transaction.states())
-            ours = engine.timers._do_due(transaction).ours
-            return ours, list(transaction.states()) != before
+            before = list(transaction.dirty_states())
+            ours = engine.timers._fire_due(transaction).owned_keys
+            return ours, list(transaction.dirty_states()) != before
 
         ours, has_written = await engine.writer.execute(sweep)
         assert len(ours) == 1

@@ -36,7 +36,7 @@ class Said(BaseModel):
 @pytest.fixture(autouse=True)
 def _fresh(monkeypatch):
     passes.clear()
-    monkeypatch.setattr("osprotocol._store.writer._QUICK_COMMIT_S", 1e6)  # or the load decides what a commit holds
+    monkeypatch.setattr("osprotocol._store.writer._MAX_BLOCKING_S", 1e6)  # or the load decides what a commit holds
 
 
 @step
@@ -131,7 +131,7 @@ async def test_a_turn_costs_the_same_after_ten_times_as_many():
 async def test_a_turn_reads_no_earlier_messages():
     async with testing.connect(autojump=False) as client:
         chats = [await parked_chat(client, turns) for turns in (LONG, 10 * LONG)]
-        steps, writer = Counter(), client._engine.store._writer
+        steps, writer = Counter(), client._engine.store._write_connection
         for one in chats:
             writer.set_progress_handler(lambda one=one: bool(steps.update([one.id])), 10)
             await say(one, "more")
@@ -183,11 +183,11 @@ async def test_whoever_awaits_a_parent_reads_none_of_its_children_at_a_vote(monk
 
 @pytest.mark.parametrize("many", [10, 100])
 async def test_a_replay_asks_once_about_all_its_children(many, monkeypatch):
-    asked, ended_among = [], Reader.ended_among
+    asked, ended_among = [], Reader.find_ended
     async with testing.connect(autojump=False, always_park=True) as client:
         await batch.start(many)
         await client.clock.settle()
-        monkeypatch.setattr(Reader, "ended_among", lambda self, ids: asked.append(len(ids)) or ended_among(self, ids))
+        monkeypatch.setattr(Reader, "find_ended", lambda self, ids: asked.append(len(ids)) or ended_among(self, ids))
         await (await client.requests(limit=1)).items[0].approve(by="ann")
         await client.clock.settle()
     assert asked == [many]
@@ -243,11 +243,11 @@ async def test_always_park_replays_a_long_run():
 async def test_a_copy_is_dropped_if_another_worker_has_executed_the_run():
     async with testing.connect(autojump=False) as first:
         execution = await parked_chat(first)
-        first._engine.worker.accepts = False
+        first._engine.worker.accepts_runs = False
         async with testing.connect(beside=first) as second:
             await say(await second.get(execution.id), "there")
             await park(second)
-        first._engine.worker.accepts = True
+        first._engine.worker.accepts_runs = True
         await say(execution, "here", "bye")
         assert await execution.result == ["x"] * LONG + ["there", "here"]
         assert passes[execution.id] == 3
@@ -282,8 +282,8 @@ async def test_a_copy_is_dropped_if_the_journal_has_another_past():
     async with testing.connect(autojump=False) as client:
         execution = await parked_chat(client)
         [copy] = client._engine.worker.warm
-        last = copy.journal.last
-        copy.journal.last = last._replace(at=last.at - 1)  # as after a failover that lost this commit
+        last = copy.journal.last_event
+        copy.journal.last_event = last._replace(at=last.at - 1)  # as after a failover that lost this commit
         await say(execution, "bye")
         assert await execution.result == ["x"] * LONG
         assert passes[execution.id] == 2
@@ -576,7 +576,7 @@ async def test_many_branches_are_replayed_in_several_rounds_and_in_their_first_o
 
 async def test_a_long_journal_is_read_in_several_rounds(monkeypatch):
     read, read_page = Counter(), JournalReader.read
-    monkeypatch.setattr(journal_loader, "_PAGE", 20)
+    monkeypatch.setattr(journal_loader, "_PAGE_SIZE", 20)
     async with counting_rounds() as now, testing.connect(autojump=False) as client:
         execution = await parked_chat(client)
         client._engine.worker.warm.clear()
@@ -589,7 +589,7 @@ async def test_a_long_journal_is_read_in_several_rounds(monkeypatch):
 
 @pytest.mark.parametrize("is_graceful", [True, False])
 async def test_a_cancel_while_the_journal_is_read_ends_the_run(is_graceful, monkeypatch):
-    monkeypatch.setattr(journal_loader, "_PAGE", 1)
+    monkeypatch.setattr(journal_loader, "_PAGE_SIZE", 1)
     async with testing.connect(autojump=False) as client:
         execution, worker = await parked_chat(client), client._engine.worker
         worker.warm.clear()

@@ -25,11 +25,11 @@ from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._foundation.clock import Clock
 from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.positions import behind
+from osprotocol._lifecycle.positions import downstream_of
 from osprotocol._services.services import Services
 from osprotocol._sqlite import database
 from osprotocol._sqlite.queries import QUERIES
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.restore import mark_as_backup
 from osprotocol._store.transaction import Operation
@@ -118,7 +118,7 @@ class RecordedStore(MortalStore):
         before = self.counters.commits
         group = super().commit(operations)
         if self.counters.commits > before:
-            self.recording.committed(self.loop_reader.reader)
+            self.recording.committed(self.loop_reader.connection)
         return group
 
 
@@ -208,11 +208,11 @@ class RecordedMachine(MortalMachine):
         super().__init__(life)
         self._recorded = life
 
-    def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> Store:
+    def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> SqliteStore:
         store = RecordedStore(path, clock, durability, vfs)
         store.life, store.recording, store.pages = self._recorded, self._recorded.recording, self._recorded.pages
-        store._connected().execute(f"PRAGMA wal_autocheckpoint = {store.pages}")
-        store.recording.committed(store.loop_reader.reader)
+        store._checked_connection().execute(f"PRAGMA wal_autocheckpoint = {store.pages}")
+        store.recording.committed(store.loop_reader.connection)
         return store
 
 
@@ -228,7 +228,7 @@ class Witness(Ledger):
         await super().effect(label)
         run_id, _, position = current_step().idempotency_key.partition("~")[0].rpartition(":")
         for earlier in self._returned.get(run_id, ()):
-            if behind([position], [earlier]):
+            if downstream_of([position], [earlier]):
                 self.recording.told(("step", run_id, earlier))
         self.recording.recorder.add("effect", about=label)
 
@@ -264,7 +264,7 @@ def recorded(number: int) -> Iterator[Recording]:
         recording = Recording(number, "normal" if number % 2 else "full", recorder)
         with (
             recorder.recording(),
-            mock.patch("osprotocol._store.writer._QUICK_COMMIT_S", 1e9),  # every commit on the loop
+            mock.patch("osprotocol._store.writer._MAX_BLOCKING_S", 1e9),  # every commit on the loop
             mock.patch("asyncio.to_thread", _at_once),
         ):
             if chance.random() < 0.3:

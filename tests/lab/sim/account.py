@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from osprotocol._lifecycle.positions import behind
+from osprotocol._lifecycle.positions import downstream_of
 from tests.crash.ledger import COMMITTED
 
 if TYPE_CHECKING:
@@ -95,7 +95,7 @@ class Account:
         self.on_effect(node)
         if epoch is not None:
             for earlier in self._returned.get((node.number, run_id, epoch), ()):
-                if behind([position], [earlier]) and not world.rows(_RECORDED, run_id, earlier, chapter):
+                if downstream_of([position], [earlier]) and not world.rows(_RECORDED, run_id, earlier, chapter):
                     world.wrong(f"effect {label} ({key}) began before the result of step {earlier} was committed")
         if node.was_evicted:
             return  # it has lost its runs and may not know it yet: what it does is refused, not prevented

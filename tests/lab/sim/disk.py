@@ -19,7 +19,7 @@ import apsw
 
 from osprotocol._foundation.clock import SystemClock
 from osprotocol._sqlite import database
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 
 _VFS = "unix-excl"
 """To the operating system all processes of a world are one, so SQLite need not ask it for locks."""
@@ -37,7 +37,7 @@ class _Kept(apsw.Connection):
                 self.execute("ROLLBACK")
             self.set_commit_hook(None)
             self.wal_autocheckpoint(1_000)  # which also takes a hook back that was set on the log
-            self.set_busy_timeout(database.BUSY_MS)
+            self.set_busy_timeout(database.BUSY_TIMEOUT_MS)
             self.kept_in.append(self)
 
 
@@ -52,7 +52,7 @@ class Disk:
         self.backup_path = self.folder / "backup.db"
         self.on_copy: Callable[[], None] = lambda: None
         self._pid = os.getpid()
-        Store(self.path, SystemClock(), "off").close()
+        SqliteStore(self.path, SystemClock(), "off").close()
         self._writers: list[_Kept] = []
         self._readers: list[_Kept] = []
         self._patches = ExitStack()
@@ -100,7 +100,7 @@ class Disk:
     def _new(self, kept_in: list[_Kept]) -> _Kept:
         connection = _Kept(str(self.path), flags=apsw.SQLITE_OPEN_READWRITE, vfs=_VFS, statementcachesize=512)
         connection.kept_in = kept_in
-        connection.set_busy_timeout(database.BUSY_MS)
+        connection.set_busy_timeout(database.BUSY_TIMEOUT_MS)
         connection.execute("PRAGMA synchronous = OFF; PRAGMA trusted_schema = 0; PRAGMA cache_size = -4000")
         connection.execute("PRAGMA temp_store = MEMORY")
         connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)  # as in `open_connection`

@@ -14,7 +14,7 @@ from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import Clock, SystemClock
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.locks import PosixLocks
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.transaction import Operation
@@ -39,7 +39,7 @@ class SimClock(SystemClock):
         return self._node.wall_us
 
 
-class SimStore(Store):
+class SimStore(SqliteStore):
     """The real store on a real file, with what can happen to a commit."""
 
     node: Node
@@ -121,7 +121,7 @@ class SimThread(DatabaseThread):
         self._node = node
         self._free_at = 0.0
 
-    def do(self, job: Callable[[], T], done: Callable[[T], None]) -> None:
+    def submit(self, job: Callable[[], T], done: Callable[[T], None]) -> None:
         world, loop = self._node.world, self._node.loop
 
         def work() -> None:
@@ -171,7 +171,7 @@ class SimMachine(SqliteBackend):
     def __init__(self, node: Node) -> None:
         self._node = node
 
-    def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> Store:
+    def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> SqliteStore:
         store = SimStore(path, clock, durability, vfs, lambda _: SimLocks(path, self._node.world.workers))
         store.node = self._node
         return store
@@ -182,5 +182,5 @@ class SimMachine(SqliteBackend):
     def watch_file(self, path: Path) -> SimWatch:
         return self._node.new_watch()
 
-    def monitor(self, worker: Worker, log_level: int) -> Callable[[], None]:
+    def start_monitoring(self, worker: Worker, log_level: int) -> Callable[[], None]:
         return lambda: None

@@ -17,7 +17,7 @@ from typing import Any
 
 import apsw
 
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.interface import CommitBatch
 from tests.lab.sim.disk import the_disk
 from tests.lab.sim.loop import START_US
@@ -154,7 +154,7 @@ class World:
                 for watch in list(other.watches.values()):
                     self.after(self.chance.choice((0, 50, 2_000, 20_000)), watch.written)
 
-    def defer(self, store: Store) -> None:
+    def defer(self, store: SqliteStore) -> None:
         """Close a dead process's connections once nobody stands in them."""
         self._deferred.append(store)
 
@@ -163,9 +163,9 @@ class World:
             store = self._deferred.pop()
             store._closed = True
             for connection in (
-                store._writer,
-                store.loop_reader.reader,
-                *(reading.reader for reading in store.readings),
+                store._write_connection,
+                store.loop_reader.connection,
+                *(reading.connection for reading in store.readers),
             ):
                 if connection is not None:
                     connection.close(True)

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from pydantic import BaseModel, SecretStr
 
-from osprotocol._runtime.calls.arguments import Arguments, named, shown
+from osprotocol._runtime.calls.arguments import Arguments, arguments_for_display, with_parameter_names
 from osprotocol._runtime.stored.fingerprints import Fingerprint
 
 
@@ -91,7 +91,7 @@ def test_parts_have_the_names_of_the_parameters() -> None:
 
     def charge(order: Any, currency: str = "eur") -> None: ...
 
-    assert named(charge, {"0.amount": 5, "1": "usd", "currency": "eur"}) == {
+    assert with_parameter_names(charge, {"0.amount": 5, "1": "usd", "currency": "eur"}) == {
         "order.amount": 5,
         "currency": "eur",
     }
@@ -99,4 +99,4 @@ def test_parts_have_the_names_of_the_parameters() -> None:
 
 def test_a_secret_type_keeps_its_secret() -> None:
     """What is shown of a call never has what a secret type holds."""
-    assert "hunter2" not in str(shown((SecretStr("hunter2"),), {}))
+    assert "hunter2" not in str(arguments_for_display((SecretStr("hunter2"),), {}))

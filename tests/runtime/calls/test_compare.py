@@ -23,7 +23,9 @@ def pay(account: str, cents: int) -> int:
 def caller_of(*records, code="old"):
     workflow = SimpleNamespace(function=pay, code=code, _source_version=code, version=None, _is_task=False)
     history, hosting = read_journal(events_of(*records)), ContextVar("hosting", default=None)
-    return Caller(workflow, "run", history, ReplayCursor(history), SimpleNamespace(seen=0), copy_context(), hosting)
+    return Caller(
+        workflow, "run", history, ReplayCursor(history), SimpleNamespace(last_seen_event=0), copy_context(), hosting
+    )
 
 
 def payment(caller, position="1", cents=5):
@@ -62,7 +64,7 @@ def test_only_changed_code_may_replace_a_step_and_only_one_without_an_outcome(re
 def test_a_retry_finds_the_same_call_at_another_position(cents, match_result):
     caller = caller_of(PAID, OFFERED)
     found = Matcher(caller).find_reusable(payment(caller, "3", cents))
-    assert (found and found.match_result) == match_result
+    assert (found and found.verdict) == match_result
 
 
 def test_a_failed_step_keeps_its_key_when_it_moves():

@@ -4,7 +4,7 @@ from types import FunctionType, ModuleType, SimpleNamespace
 
 import pytest
 
-from osprotocol._runtime.calls.scope import Scope
+from osprotocol._runtime.calls.scope import ModuleScope
 
 
 async def flow(ctx):
@@ -18,4 +18,4 @@ def test_the_search_follows_variables_but_not_the_import_hook(name, is_reached, 
     cart, module = [], ModuleType("tests.shop")
     setattr(module, name, SimpleNamespace(carts=[cart]))
     namespace = {"__name__": "tests.flows", "module": module} if is_imported else vars(module)
-    assert Scope(FunctionType(flow.__code__, namespace)).reaches(cart) is is_reached
+    assert ModuleScope(FunctionType(flow.__code__, namespace)).reaches(cart) is is_reached

@@ -24,7 +24,7 @@ async def _awaiting(operation):
 async def cancel_and_take(ctx, rounds):
     """Queue a cancel of the run, and let the event loop turn so many times."""
     claim = ctx._attempt.claim
-    claim.owner.writer.put_quietly(lambda transaction: transaction.apply(claim.key, c.Cancel("ann")))
+    claim.owner.writer.execute_nowait(lambda transaction: transaction.apply(claim.key, c.Cancel("ann")))
     for _ in range(rounds):
         await asyncio.sleep(0)
 

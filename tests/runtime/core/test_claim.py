@@ -56,19 +56,19 @@ async def test_a_transition_outside_the_table_is_an_error():
 @pytest.mark.parametrize("change", [{"epoch": 2}, {"owner": None}, {"ended_at": 1}])
 async def test_a_claim_ends_when_its_run_moves_on(change):
     claim = Rig().claim
-    assert not claim.update(claim.state.but(**change))
+    assert not claim.update(claim.state.replace(**change))
 
 
 @pytest.mark.parametrize(("phase", "seen"), [("executing", 9), ("loading", 2)])
 async def test_events_are_not_seen_while_the_journal_loads(phase, seen):
     claim = claim_in(phase)
-    claim.update(claim.state.but(event=9))
-    assert claim.seen == seen
+    claim.update(claim.state.replace(event=9))
+    assert claim.last_seen_event == seen
 
 
 async def test_a_warm_copy_continues_with_the_new_epoch():
     claim = claim_in("warm")
-    claim.renew(claim.state.but(epoch=2))
+    claim.renew(claim.state.replace(epoch=2))
     assert (claim.phase, claim.epoch) == ("executing", 2)
 
 

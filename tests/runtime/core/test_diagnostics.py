@@ -14,13 +14,13 @@ async def test_the_first_misuse_outranks_what_the_code_raises():
     diagnostics = Rig().diagnostics
     first = diagnostics.record(WrongTaskError("first"))
     diagnostics.record(WrongTaskError("second"))
-    assert diagnostics.verdict(ValueError()) is first
+    assert diagnostics.final_error(ValueError()) is first
 
 
 async def test_code_may_not_return_with_an_unawaited_operation():
     diagnostics = Rig().diagnostics
     diagnostics.unawaited[1] = called("ctx.step")
-    assert isinstance(diagnostics.verdict(None), NotAwaitedError)
+    assert isinstance(diagnostics.final_error(None), NotAwaitedError)
 
 
 @pytest.mark.parametrize(("signals", "ignores"), [(10, False), (100, True)])

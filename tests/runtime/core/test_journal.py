@@ -17,20 +17,20 @@ async def test_outcomes_are_replayed_in_the_order_of_the_journal():
     rig = Rig(completed("2"), completed("1"))
 
     async def ask(branch):
-        return [rig.journal.replayed(branch, position) for position in "121"]
+        return [rig.journal.try_replay(branch, position) for position in "121"]
 
     assert await (await rig.start(ask)).task == [False, True, True]
 
 
 async def test_an_effect_waits_for_an_outcome_that_the_code_has_seen():
     rig = Rig()
-    await rig.start(lambda branch: rig.journal.conclude(branch, OUTCOME))
+    await rig.start(lambda branch: rig.journal.record_outcome(branch, OUTCOME))
     assert rig.write_buffer.durable < rig.write_buffer.seen
 
 
 async def test_an_outcome_that_waits_for_its_turn_counts_once_it_is_delivered():
     rig = Rig(pause_at=1)
-    branch = await rig.start(lambda one: rig.journal.conclude(one, OUTCOME))
+    branch = await rig.start(lambda one: rig.journal.record_outcome(one, OUTCOME))
     before = rig.write_buffer.seen
     rig.scheduler.resolve(*rig.scheduler.deliveries.popleft())
     await branch.task

@@ -102,7 +102,7 @@ async def test_rows_of_many_parts_make_room_for_later_ones(
         execution, engine = await saying.start(name), engine_of(client)
         parts = reading(execution)
         await anext(parts)
-        [running] = engine.worker.running.of(await engine._key_of(execution.id))
+        [running] = engine.worker.running.of_run(await engine._key_of(execution.id))
         for number in (1, 2, 3):
             running.send(str(number) * 20)
             assert (await anext(parts)).data == str(number) * 20
@@ -120,7 +120,7 @@ async def test_a_store_that_hangs_is_not_given_more_and_more(tmp_path: Path, nam
         execution, engine = await saying.start(name), engine_of(client)
         parts, sent = reading(execution), engine.worker.running.parts
         await anext(parts)
-        [running] = engine.worker.running.of(await engine._key_of(execution.id))
+        [running] = engine.worker.running.of_run(await engine._key_of(execution.id))
         with engine.store.lock:
             running.send("1")
             while not sent._in_flight:  # noqa: ASYNC110 - it has no event for that
@@ -128,7 +128,7 @@ async def test_a_store_that_hangs_is_not_given_more_and_more(tmp_path: Path, nam
             for number in range(2, 100):
                 running.send(str(number))
                 await asyncio.sleep(0)
-            assert (sent._in_flight, sent._storing) == (1, None)
+            assert (sent._in_flight, sent._write_timer) == (1, None)
         assert [(await anext(parts)).data for _ in range(1, 100)] == [str(number) for number in range(1, 100)]
         _doors[name].set()
         await execution.result

@@ -26,9 +26,9 @@ WORK = {
     "nothing": lambda rig, branch: None,
     "runnable code": lambda rig, branch: rig.scheduler.resolve(branch.wait),
     "spreading cancel": lambda rig, branch: rig.barrier.hold("spreading"),
-    "busy work": lambda rig, branch: rig.scheduler.expect(is_busy=True, for_outcome=False),
+    "busy work": lambda rig, branch: rig.scheduler.track_work(is_busy=True, for_outcome=False),
     "foreign await": await_something_foreign,
-    "lookup": lambda rig, branch: rig.scheduler.expect(is_busy=False, for_outcome=True),
+    "lookup": lambda rig, branch: rig.scheduler.track_work(is_busy=False, for_outcome=True),
     "queued outcome": lambda rig, branch: rig.scheduler.queue(branch.wait, None),
     "paused outcome": queue_outcome_and_pause,
     "branch at the barrier": lambda rig, branch: rig.barrier.enqueue(branch),
@@ -36,8 +36,8 @@ WORK = {
         Moment(1), branch, Wait(), None, None
     ),
     "timer": lambda rig, branch: OutcomeQueue(rig.journal, rig.barrier).add_timer(1, 0, 0, branch, Wait()),
-    "moving host": lambda rig, branch: branch.host(SimpleNamespace(may_continue=True)),
-    "waiting host": lambda rig, branch: branch.host(SimpleNamespace(may_continue=False)),
+    "moving host": lambda rig, branch: branch.set_hosted(SimpleNamespace(may_continue=True)),
+    "waiting host": lambda rig, branch: branch.set_hosted(SimpleNamespace(may_continue=False)),
     "halt": lambda rig, branch: rig.barrier.halt(),
 }
 IN_FLIGHT = {"busy work", "foreign await"}
@@ -82,7 +82,7 @@ async def test_a_halted_run_cannot_continue_while_its_rollback_waits():
 
 async def test_an_awaited_outcome_is_work_besides_slots():
     rig = Rig()
-    await rig.start(lambda branch: rig.scheduler.outcome(branch, "1"))
+    await rig.start(lambda branch: rig.scheduler.wait_for_outcome(branch, "1"))
     assert rig.pending_work.has_work_besides_slots
 
 

@@ -93,7 +93,7 @@ async def test_a_long_step_is_told_of_less_and_less_often(door: str) -> None:
         assert isinstance(engine, EmbeddedEngine)
         execution = await client.create_run(waiting, door).start()
         await client.clock.settle()
-        [running] = engine.worker.running.of(await engine._key_of(execution.id))
+        [running] = engine.worker.running.of_run(await engine._key_of(execution.id))
 
         async def count_after(seconds: float) -> int:
             running.report_progress(round(client.clock.now()))

@@ -26,7 +26,7 @@ async def test_expected_work_counts_until_just_before_its_callback():
     def note():
         counts.append((scheduler.busy, scheduler.pending_lookups))
 
-    end = scheduler.expect(note, is_busy=True, for_outcome=True)
+    end = scheduler.track_work(note, is_busy=True, for_outcome=True)
     note()
     end()
     assert counts == [(1, 1), (0, 0)]
@@ -35,10 +35,10 @@ async def test_expected_work_counts_until_just_before_its_callback():
 async def test_a_cancelled_wait_leaves_nothing_behind():
     scheduler = (rig := Rig()).scheduler
     scheduler.listen("1", Mock())
-    branch = await rig.start(lambda one: scheduler.outcome(one, "1", is_request=True))
+    branch = await rig.start(lambda one: scheduler.wait_for_outcome(one, "1", is_request=True))
     scheduler.cancel_branch(branch)
     await branch.task
-    assert (scheduler.waits, scheduler.answers, scheduler.awaited_requests) == ({}, {}, 0)
+    assert (scheduler.waits, scheduler.answer_handlers, scheduler.awaited_requests) == ({}, {}, 0)
 
 
 async def test_nothing_is_delivered_until_all_paced_actions_have_run():

@@ -40,7 +40,7 @@ async def test_a_run_may_finish_only_in_a_paused_queue_or_a_stopping_worker(reas
 async def test_a_resume_lifts_only_the_hold_of_the_run():
     rig = Rig(pause_at=1)
     rig.barrier.hold("shutdown")
-    rig.claim.update(rig.claim.state.but(pause_at=None))
+    rig.claim.update(rig.claim.state.replace(pause_at=None))
     rig.barrier.update()
     assert rig.barrier.holds == {"shutdown"}
 
@@ -52,8 +52,8 @@ async def test_nothing_starts_during_a_replay():
 async def test_two_spreading_cancels_hold_until_both_are_over():
     rig, held = Rig(), asyncio.Queue()
     rig.pump.side_effect = lambda: held.put_nowait(rig.barrier.is_blocked(BRANCH))
-    rig.barrier.let_cancel_spread()
-    rig.barrier.let_cancel_spread()
+    rig.barrier.let_hosted_tasks_settle()
+    rig.barrier.let_hosted_tasks_settle()
     assert [await held.get(), await held.get()] == [True, False]
 
 

@@ -61,7 +61,7 @@ async def test_a_gap_replaces_the_oldest_parts_beyond_the_limit(
 
 async def test_parts_outlive_the_events_of_earlier_chapters(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "EARLIER_EVENTS_PER_RUN", 5)
-    monkeypatch.setattr(chapters, "_AT_ONCE", 2)
+    monkeypatch.setattr(chapters, "_EVENTS_PER_DELETION", 2)
 
     @workflow(name="stream.chapters", keep_stream=True)
     async def flow(ctx: Context, chapter: int) -> None:

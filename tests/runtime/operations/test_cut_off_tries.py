@@ -153,7 +153,7 @@ async def test_an_automatic_retry_uses_a_result_that_came_during_its_delay(clien
 @connected
 async def test_a_late_result_of_an_earlier_release_is_reused_with_a_warning(client, job, monkeypatch):
     monkeypatch.setattr(
-        write_buffer, "told_late", lambda *args: decide.told_late(*args).replace('"finished":true,', "")
+        write_buffer, "late_result_text", lambda *args: decide.late_result_text(*args).replace('"finished":true,', "")
     )
     run = await job.start(job.step("ignores", timeout=5))
     await finish_late(client, job)

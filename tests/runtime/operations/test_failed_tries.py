@@ -387,7 +387,7 @@ async def test_a_retry_that_waits_for_the_connection_of_its_first_try_gets_it(tm
         session.remove()
         return current_step().attempt
 
-    monkeypatch.setattr(thread_garbage, "_LEAST_PAUSE_S", 0)
+    monkeypatch.setattr(thread_garbage, "_MIN_PAUSE_S", 0)
     thresholds = gc.get_threshold()
     gc.set_threshold(0)  # enabled, but as in an idle worker, nothing starts it
     gc.enable()
@@ -400,7 +400,7 @@ async def test_a_retry_that_waits_for_the_connection_of_its_first_try_gets_it(tm
 
 def test_no_collection_is_started_while_the_program_has_disabled_the_collector():
     before = set(threading.enumerate())
-    thread_garbage.ThreadGarbage().collect_after(threading.current_thread())
+    thread_garbage.ThreadGarbageCollector().collect_after(threading.current_thread())
     assert set(threading.enumerate()) <= before
 
 

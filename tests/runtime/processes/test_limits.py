@@ -72,9 +72,9 @@ async def imports(ctx: Context) -> float:
 
 
 async def test_a_try_asks_for_its_rate_once_its_process_has_imported_it(monkeypatch):
-    ask, asked_at = step_queues.ask, []
+    ask, asked_at = step_queues.try_acquire, []
     monkeypatch.setattr(
-        step_queues, "ask", lambda *args, **kwargs: asked_at.append(time.time()) or ask(*args, **kwargs)
+        step_queues, "try_acquire", lambda *args, **kwargs: asked_at.append(time.time()) or ask(*args, **kwargs)
     )
     async with testing.connect():
         assert await (await imports.start()).result < asked_at[0]
@@ -84,10 +84,10 @@ async def test_a_cancel_while_the_process_loads_leaves_no_process_taken():
     async with testing.connect() as client:
         processes = engine_of(client).worker.processes
         run = await imports.start()
-        await until(lambda: processes.busy)
+        await until(lambda: processes.session_by_branch)
         await run.cancel()
         await run.wait()
-        assert (processes.busy, processes.slots.free) == ({}, 2)
+        assert (processes.session_by_branch, processes.slots.free) == ({}, 2)
 
 
 async def test_a_call_that_cannot_reach_its_process_fails_under_a_rate_too():
@@ -98,7 +98,7 @@ async def test_a_call_that_cannot_reach_its_process_fails_under_a_rate_too():
     async with testing.connect() as client:
         with pytest.raises(RunFailedError, match="cannot be pickled"):
             await (await unpicklable.start()).result
-        assert not engine_of(client).worker.processes.busy
+        assert not engine_of(client).worker.processes.session_by_branch
 
 
 async def test_verify_passes_limited_process_steps():

@@ -73,7 +73,7 @@ async def test_a_timeout_kills_the_group_before_the_retry_and_spares_who_waits(m
 async def test_the_timeout_does_not_count_the_start_of_the_process() -> None:
     async with testing.connect(autojump=False) as client:
         execution = await pids.start(1)
-        while not client._engine.worker.processes.busy:  # type: ignore[attr-defined]  # noqa: ASYNC110
+        while not client._engine.worker.processes.session_by_branch:  # type: ignore[attr-defined]  # noqa: ASYNC110
             await asyncio.sleep(0)
         client.clock.set(client.clock.moment.replace(year=2030))
         assert await execution.result
@@ -111,7 +111,7 @@ async def test_a_stop_kills_the_group_before_the_run_is_given_up(marker: Path, t
     at_release: list[list[int]] = []
 
     def note(transaction: Transaction) -> None:
-        if any(one.state.owner is None for one in transaction.altered):
+        if any(one.state.owner is None for one in transaction.dirty_runs):
             at_release.append(living(marker))
 
     async with connect(tmp_path / "runs.db", grace=0) as client:

@@ -158,7 +158,7 @@ def test_a_discarded_saga_spares_the_work_of_a_gather_that_had_its_position():
 
 def test_the_keys_of_a_discarded_saga_are_spent():
     history = history_of(retried(undone("1"), "1"))
-    assert list(filter(history.has_spent_key, ["1", "1.1.9.1.1", "1.2.2", "1.3.2", "11.1.1"])) == ["1.1.9.1.1", "1.2.2"]
+    assert list(filter(history.is_key_used, ["1", "1.1.9.1.1", "1.2.2", "1.3.2", "11.1.1"])) == ["1.1.9.1.1", "1.2.2"]
 
 
 @pytest.mark.parametrize(

@@ -321,7 +321,7 @@ async def test_it_finishes_if_the_deploy_has_killed_the_undo(client, around):
 @connected
 async def test_nobody_is_asked_if_the_old_code_is_gone_just_after_the_run_was_left_to_it(client, monkeypatch):
     is_elsewhere = iter([True])
-    monkeypatch.setattr(AbandonedBlocks, "has_author_elsewhere", lambda *_: next(is_elsewhere, False))
+    monkeypatch.setattr(AbandonedBlocks, "has_original_code_elsewhere", lambda *_: next(is_elsewhere, False))
     async with after_deploy(client, order(buggy), order(deliver)) as run:
         assert (run.status, done, list(is_elsewhere)) == ("failed", ["refund"], [])
 

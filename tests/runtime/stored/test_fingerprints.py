@@ -7,7 +7,7 @@ from osprotocol._runtime.stored.fingerprints import (
     IdenticalCall,
     IdentityDigests,
     IdentityFlags,
-    Passing,
+    PassedArgument,
     format_fingerprint,
     pack_parts,
     parse_details,
@@ -30,11 +30,11 @@ FINGERPRINTS = {
 DETAILS = {
     "": CallDetails(),
     "@(": CallDetails({}),
-    "@(lost": CallDetails({"lost": Passing()}),
+    "@(lost": CallDetails({"lost": PassedArgument()}),
     "@(order currency=@#b1c8": CallDetails(
-        {"order": Passing(), "currency": Passing(is_keyword=True)}, generated_values="b1c8"
+        {"order": PassedArgument(), "currency": PassedArgument(is_keyword=True)}, generated_values="b1c8"
     ),
-    "@(order:1f0c@lost@#?": CallDetails({"order": Passing(digest="1f0c")}, lost_race=True, generated_values="?"),
+    "@(order:1f0c@lost@#?": CallDetails({"order": PassedArgument(digest="1f0c")}, lost_race=True, generated_values="?"),
     "@k,1+,t,n,b,1,,,2": CallDetails(identical_calls=(IdenticalCall("k", "1+", "t", "n", "b", "1", "", "", "2"),)),
 }
 

@@ -5,9 +5,9 @@ import re
 import pytest
 
 from osprotocol import Context, Retry, current_step, step, workflow
-from osprotocol._engine.views.durations import Ended, median_ms_of
+from osprotocol._engine.views.durations import EndedRun, weighted_median_ms
 from osprotocol._sqlite.reader import SqliteReader
-from osprotocol._store.preview import Budget
+from osprotocol._store.preview import ReadBudget
 from osprotocol.errors import StepFailedError
 from osprotocol.server.console import offers
 from tests.runtime.sagas.effects import fail, forget, note, order, start
@@ -30,9 +30,9 @@ async def test_on_sqlite(fact):
 
 def test_a_workflows_median_weighs_a_sampled_hour_by_its_runs():
     def run(seconds, weight):
-        return Ended(*[0] * len(Ended._fields))._replace(length_us=seconds * 1_000_000, weight=weight)
+        return EndedRun(*[0] * len(EndedRun._fields))._replace(duration_us=seconds * 1_000_000, weight=weight)
 
-    assert median_ms_of([run(1, weight=10), run(8, weight=1), run(9, weight=1)]) == 1_000
+    assert weighted_median_ms([run(1, weight=10), run(8, weight=1), run(9, weight=1)]) == 1_000
 
 
 # ----------------------------------------------------------------------- offers
@@ -157,7 +157,7 @@ async def test_the_offer_takes_no_more_queries_for_more_children(ending, queries
         assert await queries_with(120) == await queries_with(60)
 
 
-@pytest.mark.parametrize("budget", [Budget(queries=4, events=100), Budget(queries=100, events=3)])
+@pytest.mark.parametrize("budget", [ReadBudget(queries=4, events=100), ReadBudget(queries=100, events=3)])
 async def test_a_run_too_large_to_check_leaves_the_answer_to_the_action(budget, monkeypatch):
     monkeypatch.setattr(offers, "FOR_ONE_RUN", budget)
     async with world() as made:

@@ -43,7 +43,7 @@ async def server_and_worker(*, is_busy=True):
         membership.stop_checks()
 
         async def beat():
-            membership._beat()
+            membership._send_heartbeat()
             await other._engine.writer.drain()
 
         if is_busy:

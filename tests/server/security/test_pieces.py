@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from osprotocol._values.redaction import MASK, PieceRedactor, redact_text
+from osprotocol._values.redaction import MASK, StreamRedactor, redact_text
 from tests.server.security.test_secrets import SHAPES
 
 
 def in_pieces(text: str, size: int, *, fully: bool = False) -> list[str]:
-    redactor = PieceRedactor(fully=fully)
+    redactor = StreamRedactor(fully=fully)
     return [redactor.add(text[at : at + size]) for at in range(0, len(text), size)]
 
 
@@ -36,7 +36,7 @@ def test_what_follows_a_telling_name_is_hidden_from_those_who_only_look(size: in
 def test_plain_text_is_shown_as_it_comes() -> None:
     """Nothing waits for the next piece, but what could become a secret."""
     pieces = ["The ", "quick", " brown ", "fox", " at https://example.com/", "x", " 日本", "語。"]
-    redactor = PieceRedactor(fully=False)
+    redactor = StreamRedactor(fully=False)
     assert [redactor.add(piece) for piece in pieces] == pieces
 
 

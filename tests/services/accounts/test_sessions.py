@@ -10,7 +10,7 @@ import pytest
 
 from osprotocol import connect
 from osprotocol._services.idempotency import StoredResponse
-from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.store import SqliteStore
 from osprotocol.errors import InvalidOptionError, StoreError
 from osprotocol.testing import VirtualClock
 from tests.services.opening import ahead, opened, refuse_next_commit, services_of
@@ -209,9 +209,9 @@ async def test_services_share_the_database_of_an_engine(tmp_path: Path) -> None:
 async def test_a_store_elsewhere_holds_up_no_event_loop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its answers come from threads, for each question that the services ask."""
     async with opened(tmp_path) as services:
-        monkeypatch.setattr(Store, "is_local", False)
+        monkeypatch.setattr(SqliteStore, "is_local", False)
         readers = services.engine.readers
-        before = readers.answered
+        before = readers.finished_count
         log = services.audit_log
         assert (await services.users.all(), await log.entries(), await log.head()) == ([], [], (0, ""))
-        assert readers.answered - before == 3
+        assert readers.finished_count - before == 3

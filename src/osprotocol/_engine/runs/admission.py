@@ -22,38 +22,38 @@ from functools import partial
 from heapq import merge
 from typing import Any, NamedTuple
 
-from osprotocol._engine.runs.paused_runs import PAUSES, paused_lanes, paused_runs
+from osprotocol._engine.runs.paused_runs import PAUSES_SETTING, paused_lanes, paused_runs
 from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.holds import hold_on
+from osprotocol._lifecycle.holds import hold_reason_of
 from osprotocol._lifecycle.policy import Quota, parse_policy
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
 from osprotocol._store.dirty_run import DirtyRun
 from osprotocol._store.queries import scalar
-from osprotocol._store.reader import Rows
+from osprotocol._store.reader import RowsFunction
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, digest, encode
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.limit import Limit
 from osprotocol.workflow import Workflow
 
-SIDE = "+"
+SIDE_QUEUE_SUFFIX = "+"
 """The suffix that turns the name of a queue into that of its side queue."""
-SETTING = "limit "
+LIMIT_SETTING_PREFIX = "limit "
 """The prefix of the setting that stores a workflow's deployed limit. The workflow's name follows."""
-_AT_ONCE = 200
+_MAX_ADMITTED_PER_COMMIT = 200
 """The most runs that one commit admits from a queue. A timer that is due immediately admits the next batch."""
-_BLOCK = 256
+_STARTS_PER_BLOCK = 256
 """How many recent start times one query reads for a rate limit."""
 _SOURCE_CHARACTERS = 12
-"""The length of the digest that `source_of` returns."""
+"""The length of the digest that `limit_source_of` returns."""
 
 
-class Deployed(NamedTuple):
+class DeployedLimit(NamedTuple):
     """The limit that a workflow declares in the deployed code. Workers store it in a setting for all processes.
 
     Attributes:
-        source: the result of `source_of` for the limit; None if the workflow no longer has a limit.
+        source: the result of `limit_source_of` for the limit; None if the workflow no longer has a limit.
         quota: the numbers of the limit.
     """
 
@@ -71,10 +71,10 @@ def queue_of(workflow: Workflow[..., Any], data: bytes, limit: Limit) -> str:
 
 def main_queue(queue: str) -> str:
     """Return the main queue of a side queue. The name of a main queue is returned unchanged."""
-    return queue.removesuffix(SIDE)
+    return queue.removesuffix(SIDE_QUEUE_SUFFIX)
 
 
-def source_of(workflow: Workflow[..., Any], limit: Limit) -> str:
+def limit_source_of(workflow: Workflow[..., Any], limit: Limit) -> str:
     """Return a digest of what assigns runs to queues: the limit's name, and its key or key function.
 
     A run stores the digest as its `RunState.limit_source`. If a deploy changes it, the run's queue must be computed
@@ -83,21 +83,21 @@ def source_of(workflow: Workflow[..., Any], limit: Limit) -> str:
     return digest(encode([limit.name, limit.key, workflow._key_code]).encode())[-_SOURCE_CHARACTERS:]
 
 
-def deployed_limit(rows: Rows, workflow: str) -> Deployed | None:
+def deployed_limit(rows: RowsFunction, workflow: str) -> DeployedLimit | None:
     """Return the limit that workers have deployed for a workflow; None if the workflow never had a limit."""
-    setting_rows = rows("find_setting", (SETTING + workflow,))
+    setting_rows = rows("find_setting", (LIMIT_SETTING_PREFIX + workflow,))
     if not setting_rows:
         return None
     stored = decode(scalar(setting_rows))
-    return Deployed(stored["source"], Quota(*stored["quota"]))
+    return DeployedLimit(stored["source"], Quota(*stored["quota"]))
 
 
 class Quotas:
     """Looks up the quota of each run, and caches the deployed limits. Use an instance for one transaction or read."""
 
-    def __init__(self, rows: Rows) -> None:
+    def __init__(self, rows: RowsFunction) -> None:
         self._rows = rows
-        self._deployed_by_workflow: dict[str, Deployed | None] = {}
+        self._deployed_by_workflow: dict[str, DeployedLimit | None] = {}
 
     def of(self, run: RunState | c.Start) -> Quota:
         """Return the quota that applies to a run, or to a start that is not stored yet.
@@ -114,8 +114,8 @@ class Quotas:
         return policy.quota if deployed is None else deployed.quota
 
 
-def rows_in(transaction: Transaction) -> Rows:
-    """Return a `Rows` function for a transaction, so that code that was written for a reader can query it."""
+def rows_in(transaction: Transaction) -> RowsFunction:
+    """Return a `RowsFunction` function for a transaction, so that code that was written for a reader can query it."""
     return lambda query, arguments: transaction.rows(query, *arguments)
 
 
@@ -142,24 +142,32 @@ def prefetch(transaction: Transaction, queues: Sequence[str], quotas: Quotas) ->
     result.
     """
     limit_settings = {
-        SETTING + dirty.state.workflow for queue in queues for dirty in transaction.dirty_runs_in_queues(queue)
+        LIMIT_SETTING_PREFIX + dirty.state.workflow
+        for queue in queues
+        for dirty in transaction.dirty_runs_in_queues(queue)
     }
-    for setting in (PAUSES, *limit_settings):
-        transaction.expect("find_setting", setting)
+    for setting in (PAUSES_SETTING, *limit_settings):
+        transaction.expect_read("find_setting", setting)
     for queue in queues:
-        transaction.expect("count_places", queue)
-    heads = (_head_of(transaction, queue_name) for queue in queues for queue_name in (queue, queue + SIDE))
+        transaction.expect_read("count_places", queue)
+    heads = (
+        _front_query_arguments(transaction, queue_name)
+        for queue in queues
+        for queue_name in (queue, queue + SIDE_QUEUE_SUFFIX)
+    )
     # Also load the first runs of each queue. How many `fill` needs is estimated from the number of changed runs there.
     if transaction.prefetch("next_in_line", heads):
         transaction.preload(
             key
             for queue in queues
-            for key in transaction.keys("next_in_line", *_head_of(transaction, queue))[
+            for key in transaction.keys("next_in_line", *_front_query_arguments(transaction, queue))[
                 : 2 * len(transaction.dirty_runs_in_queues(queue)) + 1
             ]
         )
     if lanes := paused_lanes(transaction):
-        unheld_searches = ((*_head_of(transaction, queue), encode(lanes), transaction.now) for queue in queues)
+        unheld_searches = (
+            (*_front_query_arguments(transaction, queue), encode(lanes), transaction.now) for queue in queues
+        )
         transaction.prefetch("next_unheld_in_line", unheld_searches)
     rates = (
         (queue, quotas.of(dirty.state)) for queue in queues for dirty in transaction.dirty_runs_in_queues(queue)[:1]
@@ -176,7 +184,7 @@ def fill(transaction: Transaction, queue: str, quotas: Quotas) -> None:
     # Counted only when a run has a concurrency limit, because a rate alone allows any number of slots.
     taken_slots: int | None = None
     starts_by_quota: dict[Quota, RecentStarts] = {}
-    main, side = _waiting(transaction, queue), _waiting(transaction, queue + SIDE)
+    main, side = _admissible_runs(transaction, queue), _admissible_runs(transaction, queue + SIDE_QUEUE_SUFFIX)
 
     def while_slots_are_free() -> Iterator[RunState]:
         # `merge` pulls the next run only after the loop below has admitted the previous one.
@@ -191,18 +199,18 @@ def fill(transaction: Transaction, queue: str, quotas: Quotas) -> None:
 
     for admitted_count, state in enumerate(merge(while_slots_are_free(), side, key=queue_order)):
         quota = quotas.of(state)
-        wait_until = transaction.now if admitted_count == _AT_ONCE else None
+        wait_until = transaction.now if admitted_count == _MAX_ADMITTED_PER_COMMIT else None
         if wait_until is None and quota.starts is not None:
             if quota not in starts_by_quota:
                 starts_by_quota[quota] = RecentStarts(transaction, queue, quota)
             # With a rate of N starts, the next run has to wait until the Nth most recent start has left the period.
-            if (oldest := starts_by_quota[quota].nth(quota.starts)) is not None:
+            if (oldest := starts_by_quota[quota].nth_newest(quota.starts)) is not None:
                 wait_until = oldest + quota.per_ms * US_PER_MS
         if wait_until is not None:
             if state.retry_at != wait_until:
-                transaction.apply(state.key, c.WaitInLine(wait_until))
+                transaction.apply(state.key, c.WaitForSlot(wait_until))
             return
-        transaction.apply(state.key, c.TakePlace(quota))
+        transaction.apply(state.key, c.AcquireSlot(quota))
         if taken_slots is not None:
             # A run from the side queue takes no slot.
             taken_slots += state.line == queue
@@ -230,20 +238,23 @@ def rounded_up(rows: int) -> int:
     return 8 << (rows // 8).bit_length()
 
 
-def _head_of(transaction: Transaction, queue: str) -> tuple[str, int]:
+def _front_query_arguments(transaction: Transaction, queue: str) -> tuple[str, int]:
     """Return the arguments of the query ``next_in_line``: the queue, and how many runs to read from its front.
 
     The number leaves room for the runs that this transaction has changed, whose stored rows are out of date.
     """
-    return queue, _AT_ONCE + rounded_up(len(transaction.dirty_runs_in_queues(queue)))
+    return queue, _MAX_ADMITTED_PER_COMMIT + rounded_up(len(transaction.dirty_runs_in_queues(queue)))
 
 
 def may_take_slot(transaction: Transaction, state: RunState) -> bool:
     """Return whether nothing holds a queued run. A held run could not begin, and would only block the slot."""
-    return hold_on(state, transaction.now, is_queue_paused=paused_runs(transaction).skips(transaction, state)) is None
+    return (
+        hold_reason_of(state, transaction.now, is_queue_paused=paused_runs(transaction).should_skip(transaction, state))
+        is None
+    )
 
 
-def _waiting(transaction: Transaction, queue: str) -> Iterator[RunState]:
+def _admissible_runs(transaction: Transaction, queue: str) -> Iterator[RunState]:
     """Return an iterator over the runs that wait in a queue and may take a slot, in the order of admission.
 
     The runs that this transaction has changed are merged with the stored runs.
@@ -251,10 +262,14 @@ def _waiting(transaction: Transaction, queue: str) -> Iterator[RunState]:
     changed_by_key = {dirty.state.key: dirty.state for dirty in transaction.dirty_runs_in_queues(queue)}
     queued = (state for state in changed_by_key.values() if state.line == queue and is_queued(state))
     ready = filter(partial(may_take_slot, transaction), sorted(queued, key=queue_order))
-    return merge(_stored(transaction, _head_of(transaction, queue), set(changed_by_key)), ready, key=queue_order)
+    return merge(
+        _admissible_stored_runs(transaction, _front_query_arguments(transaction, queue), set(changed_by_key)),
+        ready,
+        key=queue_order,
+    )
 
 
-def _stored(transaction: Transaction, head: tuple[str, int], seen: set[int]) -> Iterator[RunState]:
+def _admissible_stored_runs(transaction: Transaction, head: tuple[str, int], seen: set[int]) -> Iterator[RunState]:
     """Yield the stored runs at the front of a queue that may take a slot.
 
     The first query is the cheap one. Once it returns a held run, a second query lets the database skip held runs, so
@@ -263,13 +278,13 @@ def _stored(transaction: Transaction, head: tuple[str, int], seen: set[int]) -> 
 
     Args:
         transaction: holds the lock of the queue.
-        head: the result of `_head_of`.
+        head: the result of `_front_query_arguments`.
         seen: the keys of the runs to leave out. Each run that is read is added.
     """
-    transaction.expect("next_in_line", *head)
+    transaction.expect_read("next_in_line", *head)
     keys, skipped_lanes = transaction.keys("next_in_line", *head), None
     while True:
-        for state in _states(transaction, [key for key in keys if key not in seen]):
+        for state in _load_in_batches(transaction, [key for key in keys if key not in seen]):
             seen.add(state.key)
             if may_take_slot(transaction, state):
                 yield state
@@ -283,7 +298,7 @@ def _stored(transaction: Transaction, head: tuple[str, int], seen: set[int]) -> 
             return
 
 
-def _states(transaction: Transaction, keys: list[int]) -> Iterator[RunState]:
+def _load_in_batches(transaction: Transaction, keys: list[int]) -> Iterator[RunState]:
     """Yield the states of runs, loaded in batches of 1, 4, 16 and so on.
 
     The caller usually stops early. If all slots are taken, only one run is loaded.
@@ -308,7 +323,7 @@ class RecentStarts:
 
     def __init__(self, transaction: Transaction, queue: str, quota: Quota) -> None:
         self._transaction, self._queue, self._quota = transaction, queue, quota
-        queues, since = (queue, queue + SIDE), _period_start(transaction, quota)
+        queues, since = (queue, queue + SIDE_QUEUE_SUFFIX), _period_start(transaction, quota)
 
         # For a run without a slot in these queues this returns `since`, which counts as outside the period.
         def start_of(state: RunState | None) -> int:
@@ -323,7 +338,7 @@ class RecentStarts:
         """Count another run as admitted now."""
         self._added.append(self._transaction.now)
 
-    def nth(self, rank: int) -> int | None:
+    def nth_newest(self, rank: int) -> int | None:
         """Return the time of the `rank`-th most recent start, counted from 1; None if the period has fewer starts.
 
         The starts of this transaction count as the most recent.
@@ -345,21 +360,31 @@ def _stored_start(transaction: Transaction, query: str, queue: str, quota: Quota
     `query` is ``starts_in_line`` for all admitted runs, or ``begun_in_line`` for those that a worker has begun. Only
     the block that contains the rank is read, once per commit.
     """
-    block = _block_of(transaction, queue, quota, rank)
+    block = _block_query_arguments(transaction, queue, quota, rank)
     if (query, block) not in transaction.stored_starts:
         transaction.stored_starts[query, block] = transaction.keys(query, *block)
-    instants, index = transaction.stored_starts[query, block], (rank - 1) % _BLOCK
+    instants, index = transaction.stored_starts[query, block], (rank - 1) % _STARTS_PER_BLOCK
     return instants[index] if index < len(instants) else None
 
 
-def _block_of(transaction: Transaction, queue: str, quota: Quota, rank: int) -> tuple[object, ...]:
+def _block_query_arguments(transaction: Transaction, queue: str, quota: Quota, rank: int) -> tuple[object, ...]:
     """Return the query arguments for the block of starts that contains a rank. The last two are limit and offset."""
-    return queue, queue + SIDE, _period_start(transaction, quota), _BLOCK, (rank - 1) // _BLOCK * _BLOCK
+    return (
+        queue,
+        queue + SIDE_QUEUE_SUFFIX,
+        _period_start(transaction, quota),
+        _STARTS_PER_BLOCK,
+        (rank - 1) // _STARTS_PER_BLOCK * _STARTS_PER_BLOCK,
+    )
 
 
 def _prefetch_starts(transaction: Transaction, query: str, rates: Iterable[tuple[str, Quota]]) -> None:
     """Prefetch, for each queue whose quota has a rate, the block of starts that shows whether the rate is exhausted."""
-    blocks = (_block_of(transaction, queue, quota, quota.starts) for queue, quota in rates if quota.starts is not None)
+    blocks = (
+        _block_query_arguments(transaction, queue, quota, quota.starts)
+        for queue, quota in rates
+        if quota.starts is not None
+    )
     transaction.prefetch(query, blocks)
 
 
@@ -400,7 +425,7 @@ def requeue_if_over_rate(transaction: Transaction, key: int) -> bool:
         return False
     queue, quota = main_queue(state.line), parse_policy(state.policy).quota
     assert quota.starts is not None, "is_rated has checked it"
-    queues = queue, queue + SIDE
+    queues = queue, queue + SIDE_QUEUE_SUFFIX
     lock(transaction, queue)
     just_started = sum(
         run.state.line in queues and _has_just_started(run) for run in transaction.dirty_runs_in_queues(*queues)
@@ -412,8 +437,8 @@ def requeue_if_over_rate(transaction: Transaction, key: int) -> bool:
     )
     if oldest_start_at is None:
         return False
-    transaction.apply(key, c.WaitInLine(oldest_start_at + quota.per_ms * US_PER_MS))
-    transaction.keep()
+    transaction.apply(key, c.WaitForSlot(oldest_start_at + quota.per_ms * US_PER_MS))
+    transaction.keep_staged()
     return True
 
 
@@ -432,7 +457,7 @@ def remember_starts(transaction: Transaction, states: Iterable[RunState], quotas
         for state in states
         if state.line is not None and state.placed_at is not None
     ]
-    transaction.change_many(
+    transaction.execute_many(
         "add_deleted_start", ((queue, at, until) for queue, at, until in starts if until > transaction.now)
     )
 
@@ -446,7 +471,7 @@ def queue_of_child(transaction: Transaction, queue: str | None, parent: int | No
     while queue is not None and parent is not None:
         state = transaction.state(parent)
         if state.line == queue and not state.is_final:
-            return queue + SIDE
+            return queue + SIDE_QUEUE_SUFFIX
         parent = state.parent
     return queue
 

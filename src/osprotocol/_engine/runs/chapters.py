@@ -15,7 +15,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.state import Decision, Event, RunState
 from osprotocol._store.consumers import active_consumers, has_unread_events
-from osprotocol._store.message_scope import KEPT_US
+from osprotocol._store.message_scope import MIN_RETENTION_US
 from osprotocol._store.published import PUBLISHED, published_events
 from osprotocol._store.rows import event_in_journal_row
 from osprotocol._store.transaction import Transaction
@@ -25,7 +25,7 @@ from osprotocol._values.large import large_value_in
 from osprotocol.errors import CorruptDatabaseError
 
 _OPENING_EVENTS = ("request.opened", "request.reused")
-_AT_ONCE = 1_000
+_EVENTS_PER_DELETION = 1_000
 """Events of earlier chapters are deleted in batches of this size: finding them costs more than storing them."""
 
 
@@ -89,9 +89,9 @@ def _prune_earlier(transaction: Transaction, state: RunState, previous_start: in
 def _retained_from(chapter_start: int) -> int:
     """Return the number of the oldest event to retain, for a chapter whose first event is `chapter_start`.
 
-    The number is rounded down to a multiple of `_AT_ONCE`, so most new chapters delete nothing.
+    The number is rounded down to a multiple of `_EVENTS_PER_DELETION`, so most new chapters delete nothing.
     """
-    return max(0, chapter_start - limits.EARLIER_EVENTS_PER_RUN) // _AT_ONCE * _AT_ONCE
+    return max(0, chapter_start - limits.EARLIER_EVENTS_PER_RUN) // _EVENTS_PER_DELETION * _EVENTS_PER_DELETION
 
 
 def _republish_state(transaction: Transaction, key: int, retained_from: int) -> list[Event]:
@@ -99,7 +99,7 @@ def _republish_state(transaction: Transaction, key: int, retained_from: int) -> 
 
     A state that this transaction has already published anew is left out.
     """
-    unstored = [event for run in transaction.altered if run.state.key == key for event in run.events]
+    unstored = [event for run in transaction.dirty_runs if run.state.key == key for event in run.events]
     renewed_names = {event.name for event in unstored if event.type == PUBLISHED}
     published = published_events(transaction.rows, key)
     pruned = [event for event in published if event.number < retained_from and event.name not in renewed_names]
@@ -109,12 +109,14 @@ def _republish_state(transaction: Transaction, key: int, retained_from: int) -> 
 
 
 def _forget_read_messages(transaction: Transaction, state: RunState) -> None:
-    """Delete the messages to this run that earlier chapters have received, once they are older than `KEPT_US`."""
+    """Delete the messages that earlier chapters of a run received, once they are older than `MIN_RETENTION_US`."""
     # A topic is the JSON of a message's name and key. This LIKE pattern matches the topics whose key addresses this
     # run.
-    own_topics_pattern = f'%,"{state.root_of_keys}"]'
-    if transaction.try_execute("forget_read_messages", state.key, transaction.now - KEPT_US, own_topics_pattern):
-        transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
+    own_topics_pattern = f'%,"{state.key_root_id}"]'
+    if transaction.try_execute(
+        "forget_read_messages", state.key, transaction.now - MIN_RETENTION_US, own_topics_pattern
+    ):
+        transaction.delete_unused_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
     transaction.execute("forget_taken", state.key)
 
 
@@ -129,7 +131,7 @@ def _release_unused_values(transaction: Transaction, key: int, unstored: list[Ev
     unused = unused.difference(*(digests_in(text) for (text,) in transaction.rows("payloads_with_files", key)))
     for digest in unused:
         transaction.execute("delete_use", key, digest)
-    transaction.release_values(unused)
+    transaction.delete_unused_values(unused)
 
 
 def first_input(transaction: Transaction, key: int, events: list[Event]) -> str | None:
@@ -153,9 +155,9 @@ def origin_fields(state: RunState, *, repeats: bool) -> dict[str, str]:
     ``chapter`` is the seed of the chapter's random values, and ``steps`` is the prefix of its idempotency keys. A run
     that `repeats` the source's work on purpose gets no ``steps``, and so has idempotency keys of its own.
     """
-    if state.root_of_chapter is None:
+    if state.chapter_seed is None:
         return {}
-    return {"chapter": state.root_of_chapter, **({} if repeats else {"steps": state.root_of_steps})}
+    return {"chapter": state.chapter_seed, **({} if repeats else {"steps": state.step_key_prefix})}
 
 
 def continue_in_chapter(transaction: Transaction, key: int, source: int, events: list[Event]) -> None:
@@ -175,5 +177,5 @@ def continue_in_chapter(transaction: Transaction, key: int, source: int, events:
         first_claim_number = next((event.number for event in events if event.type == "run.claimed"), events[-1].number)
         copied = (first, *published_events(transaction.rows, source, first_claim_number))
         transaction.apply(
-            key, c.TakeOver(tuple(c.Entry(event.type, None, event.name, value=event.value) for event in copied))
+            key, c.InheritJournal(tuple(c.Entry(event.type, None, event.name, value=event.value) for event in copied))
         )

@@ -33,11 +33,11 @@ DEADLOCK_REMEDY = "cancel one of them, or raise the limit"
 _STEP_REMEDY = "wait in a @workflow with 'await ctx.run(...)' instead, or give the awaited step another limit"
 _NAMED_RUNS = re.compile(r"\Adeadlock on .*: runs (.+?)(?: and \d+ more)? hold places", re.DOTALL)
 """Extracts the run ids from a text of `explain_cycle`, and so has to match its wording."""
-WITHOUT_NAMES = "deadlock with runs of another workflow; cancel one of the runs, or raise the limit"
+DESCRIPTION_WITHOUT_RUN_IDS = "deadlock with runs of another workflow; cancel one of the runs, or raise the limit"
 """Replaces the text of `describe_cycle` for a person who is not allowed to see all the runs that it names."""
 
 
-class Holder(NamedTuple):
+class SlotHolder(NamedTuple):
     """A run that holds a slot in a deadlock.
 
     Attributes:
@@ -51,7 +51,7 @@ class Holder(NamedTuple):
     step: str | None = None
 
 
-def blocking_cycle(reader: Reader, state: RunState, *, holds_step_slot: bool = False) -> tuple[Holder, ...]:
+def blocking_cycle(reader: Reader, state: RunState, *, holds_step_slot: bool = False) -> tuple[SlotHolder, ...]:
     """Return the slot holders of the deadlock that keeps a run from continuing; empty if there is no deadlock.
 
     A run's row does not show that one of its steps holds a slot, so its worker passes `holds_step_slot`.
@@ -59,7 +59,7 @@ def blocking_cycle(reader: Reader, state: RunState, *, holds_step_slot: bool = F
     may_wait = admission.is_queued(state) or state.children_moving or state.format >= STEP_LIMITS
     if not (may_wait or holds_step_slot):
         return ()
-    return _Search(reader, involves_steps=holds_step_slot).cycle_from(state)
+    return _DeadlockSearch(reader, involves_steps=holds_step_slot).cycle_from(state)
 
 
 def may_be_blocked(reader: Reader, run: RunState) -> bool:
@@ -71,7 +71,7 @@ def may_be_blocked(reader: Reader, run: RunState) -> bool:
         return True
     if run.executing or not _is_idle(run):
         return False
-    limits = [limit_state(reader, wait.line) for wait in step_waits_of(reader, run)]
+    limits = [limit_state(reader, wait.queue_name) for wait in step_waits_of(reader, run)]
     return bool(limits or run.children_moving) and all(limit is not None and limit.is_full for limit in limits)
 
 
@@ -84,7 +84,7 @@ def _is_idle(run: RunState) -> bool:
     return has_no_timer and not run.open_requests and run.cancel == "none" and not run.is_final
 
 
-class _Search:
+class _DeadlockSearch:
     """One search through everything that a run waits for, directly or indirectly.
 
     Args:
@@ -96,14 +96,14 @@ class _Search:
     def __init__(self, reader: Reader, *, involves_steps: bool) -> None:
         self._reader, self._involves_steps = reader, involves_steps
         self._quotas = admission.Quotas(reader.rows_for_display)
-        self._runs: dict[int, RunState] = {}
+        self._run_by_key: dict[int, RunState] = {}
         """The runs that were visited, by key."""
-        self._first_wait: dict[int, int] = {}
+        self._first_awaited_by_key: dict[int, int] = {}
         """For the key of each visited run, the key of the first run that it waits for."""
-        self._step_slots_by_line: dict[str, list[_StepSlot]] = {}
+        self._step_slots_by_queue: dict[str, list[_HeldStepSlot]] = {}
         """The slots of each step queue that was found to be blocked, by the name of the queue."""
 
-    def cycle_from(self, state: RunState) -> tuple[Holder, ...]:
+    def cycle_from(self, state: RunState) -> tuple[SlotHolder, ...]:
         """Return the slot holders of the deadlock that blocks a run; empty if anything it waits for can progress."""
         pending, seen = [state.key], {state.key}
         while pending:
@@ -112,11 +112,11 @@ class _Search:
             awaited = [] if run is None else self._awaited_by(run)
             if run is None or not awaited:
                 return ()
-            self._runs[key], self._first_wait[key] = run, awaited[0]
+            self._run_by_key[key], self._first_awaited_by_key[key] = run, awaited[0]
             pending += [other for other in awaited if other not in seen]
             seen.update(awaited)
         # This check reads ancestors and journals, so it is made only once everything else points to a deadlock.
-        if any(map(self._has_unseen_timer, self._runs.values())):
+        if any(map(self._has_unseen_timer, self._run_by_key.values())):
             return ()
         return (*self._run_holders(state.key), *self._step_holders())
 
@@ -127,21 +127,28 @@ class _Search:
         # The row of a run that is still in a worker's memory does not show that it sleeps.
         return bool(run.executing and self._reader.rows("unfinished_sleep", (run.key, run.chapter)))
 
-    def _run_holders(self, key: int) -> list[Holder]:
+    def _run_holders(self, key: int) -> list[SlotHolder]:
         """Return the runs that hold the slots of run limits in the cycle that is reached from the run `key`."""
         path: dict[int, None] = {}
         # Every visited run waits for another, so following the first waits must lead into a cycle.
         while key not in path:
             path[key] = None
-            key = self._first_wait[key]
+            key = self._first_awaited_by_key[key]
         cycle = list(path)[list(path).index(key) :]
-        holders = sorted(self._first_wait[waiter] for waiter in cycle if admission.is_queued(self._runs[waiter]))
-        return [Holder(run.id, run.workflow, decode(run.line)[0]) for run in map(self._runs.__getitem__, holders)]
+        holders = sorted(
+            self._first_awaited_by_key[waiter] for waiter in cycle if admission.is_queued(self._run_by_key[waiter])
+        )
+        return [
+            SlotHolder(run.id, run.workflow, decode(run.line)[0]) for run in map(self._run_by_key.__getitem__, holders)
+        ]
 
-    def _step_holders(self) -> list[Holder]:
+    def _step_holders(self) -> list[SlotHolder]:
         """Return a holder for each slot of the blocked step queues that the search has met."""
-        slots = sorted({slot for slots in self._step_slots_by_line.values() for slot in slots})
-        return [Holder(self._runs[run].id, self._runs[run].workflow, limit, step) for run, limit, step in slots]
+        slots = sorted({slot for slots in self._step_slots_by_queue.values() for slot in slots})
+        return [
+            SlotHolder(self._run_by_key[run].id, self._run_by_key[run].workflow, limit, step)
+            for run, limit, step in slots
+        ]
 
     def _awaited_by(self, run: RunState) -> list[int]:
         """Return the keys of the runs of which one must progress before `run` can; empty if it depends on none."""
@@ -156,7 +163,7 @@ class _Search:
     def _holders_of_run_limit(self, run: RunState) -> list[int]:
         """Return the keys of the runs that hold all slots of a queued run's limit; empty if they do not block it."""
         # A run in a side queue uses its ancestor's slot, and waits only for the rate.
-        if run.line is None or run.line.endswith(admission.SIDE):
+        if run.line is None or run.line.endswith(admission.SIDE_QUEUE_SUFFIX):
             return []
         max_slots = self._quotas.of(run).runs
         if max_slots is None or self._has_working_holder(run.line):
@@ -177,7 +184,7 @@ class _Search:
 
         The list is empty if no step's limit is involved.
         """
-        queues = dict.fromkeys(wait.line for wait in step_waits_of(self._reader, run))
+        queues = dict.fromkeys(wait.queue_name for wait in step_waits_of(self._reader, run))
         self._involves_steps |= bool(queues)
         if not self._involves_steps:
             return []
@@ -203,18 +210,18 @@ class _Search:
         keys = [awaited.key for awaited in map(self._reader.find, run_ids) if awaited is not None]
         return sorted(keys) if len(keys) == len(run_ids) else None
 
-    def _blocking_slots(self, queue: str) -> list[_StepSlot]:
+    def _blocking_slots(self, queue: str) -> list[_HeldStepSlot]:
         """Return the slots of a step queue if all are taken and each of their steps awaits a run; otherwise empty."""
-        if queue not in self._step_slots_by_line:
+        if queue not in self._step_slots_by_queue:
             limit, rows = limit_state(self._reader, queue), self._reader.rows_for_display
             if limit is None or not limit.is_full or rows("step_slot_without_wait", (queue,)):
                 return []
             holders = rows("step_slot_holders", (queue,))
-            self._step_slots_by_line[queue] = [_StepSlot(run, limit.name, step) for run, step, _ in holders]
-        return self._step_slots_by_line[queue]
+            self._step_slots_by_queue[queue] = [_HeldStepSlot(run, limit.name, step) for run, step, _ in holders]
+        return self._step_slots_by_queue[queue]
 
 
-class _StepSlot(NamedTuple):
+class _HeldStepSlot(NamedTuple):
     """A slot of a step's limit: the key of the run that holds it, and the names of the limit and the step."""
 
     run: int
@@ -222,22 +229,22 @@ class _StepSlot(NamedTuple):
     step: str
 
 
-def all_cycles(reader: Reader) -> list[tuple[Holder, ...]]:
+def all_cycles(reader: Reader) -> list[tuple[SlotHolder, ...]]:
     """Return the deadlocks that involve the limit of a run, each once.
 
     The search starts from one slot holder with moving children in each queue where runs are waiting.
     """
-    holders = filter(None, reader.map(reader.load, [key for (key,) in reader.rows("holders_with_children")]))
-    return list(dict.fromkeys(filter(None, reader.map(lambda run: blocking_cycle(reader, run), list(holders)))))
+    holders = filter(None, reader.read_all(reader.load, [key for (key,) in reader.rows("holders_with_children")]))
+    return list(dict.fromkeys(filter(None, reader.read_all(lambda run: blocking_cycle(reader, run), list(holders)))))
 
 
-def describe_cycle(cycle: tuple[Holder, ...]) -> str:
+def describe_cycle(cycle: tuple[SlotHolder, ...]) -> str:
     """Return a description of the deadlock and, after a semicolon, the remedy."""
     lasting_remedy = f". To prevent it, {_STEP_REMEDY}" if _has_steps(cycle) else ""
     return f"{explain_cycle(cycle)}; {DEADLOCK_REMEDY}{lasting_remedy}"
 
 
-def describe_step_holder(holder: Holder) -> str:
+def describe_step_holder(holder: SlotHolder) -> str:
     """Return a text like that of `describe_cycle` for a run whose step holds a slot. It names no other run."""
     return (
         f"deadlock on limit {holder.limit!r}: step {holder.step!r} holds a slot while it waits for a run that cannot "
@@ -245,11 +252,11 @@ def describe_step_holder(holder: Holder) -> str:
     )
 
 
-def _has_steps(cycle: tuple[Holder, ...]) -> bool:
+def _has_steps(cycle: tuple[SlotHolder, ...]) -> bool:
     return any(holder.step is not None for holder in cycle)
 
 
-def explain_cycle(cycle: tuple[Holder, ...]) -> str:
+def explain_cycle(cycle: tuple[SlotHolder, ...]) -> str:
     """Return a text that says which runs wait for each other and on which limits, without the remedy."""
     names = list(dict.fromkeys(repr(holder.limit) for holder in cycle))
     limits = f"limit {names[0]}" if len(names) == 1 else f"limits {', '.join(names[:_MAX_NAMED])}"

@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.active_clock import Period
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.versions import Load, Peer
+from osprotocol._runtime.versions import Peer, RunLoader
 
 
-class Lifetime(NamedTuple):
+class WorkerLifetime(NamedTuple):
     """A row of the table of workers, for a worker that may have stopped or died.
 
     Attributes:
@@ -38,18 +38,20 @@ class Lifetime(NamedTuple):
         return self.peer.seen_at
 
 
-def lifetimes_in(rows: Iterable[tuple[Any, ...]]) -> list[Lifetime]:
+def lifetimes_in(rows: Iterable[tuple[Any, ...]]) -> list[WorkerLifetime]:
     """Parse the rows of the query ``worker_history``, and return the workers in the order in which they started."""
-    lifetimes = (Lifetime(Peer(*peer), status, started_at, ended_at) for status, started_at, ended_at, *peer in rows)
+    lifetimes = (
+        WorkerLifetime(Peer(*peer), status, started_at, ended_at) for status, started_at, ended_at, *peer in rows
+    )
     return sorted(lifetimes, key=lambda worker: worker.started_at)
 
 
-def workers_for(run: RunState, workers: Iterable[Lifetime], load: Load) -> list[Lifetime]:
+def workers_for(run: RunState, workers: Iterable[WorkerLifetime], load: RunLoader) -> list[WorkerLifetime]:
     """Return the `workers` that could execute a run. `load` reads the run's ancestors."""
     return [worker for worker in workers if worker.peer.definition_for(run, load) is not None]
 
 
-def downtimes_of(workers: list[Lifetime], now: int, is_alive: Callable[[int], bool]) -> tuple[Period, ...]:
+def downtimes_of(workers: list[WorkerLifetime], now: int, is_alive: Callable[[int], bool]) -> tuple[Period, ...]:
     """Return the gaps between the lifetimes of workers, each as its beginning and end.
 
     After a crash, a gap lasts until the runs of the dead worker are released, because the next worker cannot continue

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from osprotocol._engine.runs import rollbacks
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Decision
-from osprotocol._runtime.replay.finished_cleanups import finished_cleanups, warning_about
+from osprotocol._runtime.replay.finished_cleanups import cleanup_warning, finished_cleanups
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.retry_plan import RetryPlan, plan_after_interruption, plan_retry
@@ -23,7 +23,7 @@ from osprotocol._store.rows import LogRow
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
-_MOST_CAUSES = 100
+_MAX_CAUSES = 100
 """How many further causes a run's error stores. A run with more independent causes needs more than one retry."""
 
 
@@ -68,7 +68,7 @@ def _prepare_records(transaction: Transaction, key: int, history: History, plan:
     for position in plan.forgotten:
         transaction.execute("return_messages", key, position)
     if finished := finished_cleanups(history, plan):
-        text = warning_about(finished)
+        text = cleanup_warning(finished)
         if not transaction.rows("log_with_message", key, text):
             transaction.log(LogRow(key, transaction.now, "warning", text, transaction.state(key).attempt))
 
@@ -111,5 +111,5 @@ def _with_other_causes(transaction: Transaction, key: int, command: c.Fail, caus
     """
     implied_by_first = plan_retry(read_journal(transaction.journal(key)), causes[:1]).forgotten
     error = decode(command.error)
-    error["details"]["others"] = [cause for cause in causes if cause not in implied_by_first][:_MOST_CAUSES]
+    error["details"]["others"] = [cause for cause in causes if cause not in implied_by_first][:_MAX_CAUSES]
     return command._replace(error=encode(error))

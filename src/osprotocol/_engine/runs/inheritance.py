@@ -1,8 +1,8 @@
 """Copies the records that a retry or fork keeps from its source into the new run's journal.
 
 `kept_records.py` decides what is kept, and returns it as a `History`. This module turns that history back into
-`TakeOver` commands, so that reading the new journal yields the same history, and the new run does not need the source's
-journal.
+`InheritJournal` commands, so that reading the new journal yields the same history, and the new run does not need the
+source's journal.
 
 A history has records at positions, which are replayed, and *leftovers*, which have lost their positions. A *reusable*
 leftover gives its outcome to the same call. An *undone* step is executed again with the same idempotency key. A
@@ -22,11 +22,11 @@ from osprotocol._lifecycle.calls import ANSWERED
 from osprotocol._lifecycle.completion import cleanup_problem
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.operations.steps.discarded_results import is_retry, warnings_for_retry
-from osprotocol._runtime.replay.finished_cleanups import warning_about
+from osprotocol._runtime.replay.finished_cleanups import cleanup_warning
 from osprotocol._runtime.replay.history import History
-from osprotocol._runtime.replay.interruptions import entries_for
+from osprotocol._runtime.replay.interruptions import entries_for_retry
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.stored.events import ACCEPTED, KEY, PATCH, RUN
+from osprotocol._runtime.stored.events import ACCEPTED, FAILED_RUN_FIELD, IDEMPOTENCY_KEY_FIELD, PATCH
 from osprotocol._store import messages
 from osprotocol._store.rows import LogRow
 from osprotocol._store.transaction import Transaction
@@ -44,9 +44,9 @@ def inherit(transaction: Transaction, key: int, source: RunState, events: list[E
         kept: the records to copy. Its failures are changed in place.
     """
     chapters.continue_in_chapter(transaction, key, source.key, events)
-    _warn_of_doubts(transaction, key, source, kept)
+    _log_warnings(transaction, key, source, kept)
     _name_source_in_failures(source, kept)
-    for command in _copying(kept):
+    for command in _copy_commands(kept):
         transaction.apply(key, command)
     reusable = {record.position for record in kept.reusable}
     messages.inherit_consumed(transaction, source.key, key, set(kept.recorded), reusable)
@@ -61,26 +61,26 @@ def _name_source_in_failures(source: RunState, kept: History) -> None:
     for record in (*kept.recorded.values(), *kept.reusable):
         failure = None if record.kind == "child" else record.failure
         if failure is not None:
-            record.set_value(encode({RUN: source.id, **failure}))
+            record.set_value(encode({FAILED_RUN_FIELD: source.id, **failure}))
 
 
-def _copying(kept: History) -> Iterator[c.TakeOver]:
+def _copy_commands(kept: History) -> Iterator[c.InheritJournal]:
     """Yield the commands after which reading the new run's journal yields the history `kept`."""
     answers = tuple(c.Entry(ANSWERED, None, answer.name, value=answer.value) for answer in kept.call_answers.values())
     if answers:
-        yield c.TakeOver(answers)
-    yield from _copying_leftovers(kept)
+        yield c.InheritJournal(answers)
+    yield from _copy_commands_for_leftovers(kept)
     value_by_patch = {**kept.patches, **kept.markers.stored}
     patches = tuple(c.Entry(PATCH, *patch, value=value_by_patch[patch]) for patch in sorted(value_by_patch, key=str))
     if kept.recorded or patches:
-        yield c.TakeOver((*_entries(kept.recorded.values()), *patches))
+        yield c.InheritJournal((*_entries(kept.recorded.values()), *patches))
     # Pass on which steps were or may have been running, except for the steps whose results arrived late.
     running = (step for position, step in kept.interrupted.items() if position not in kept.late)
-    if interruptions := tuple(entries_for(running, kept.crashes)):
-        yield c.TakeOver(interruptions)
+    if interruptions := tuple(entries_for_retry(running, kept.crashes)):
+        yield c.InheritJournal(interruptions)
 
 
-def _copying_leftovers(kept: History) -> Iterator[c.TakeOver]:
+def _copy_commands_for_leftovers(kept: History) -> Iterator[c.InheritJournal]:
     """Yield the commands that copy the leftovers of a history.
 
     A journal can only record an operation at a position. So each command writes a layer of records, and sets them aside
@@ -88,12 +88,12 @@ def _copying_leftovers(kept: History) -> Iterator[c.TakeOver]:
     """
     # Discarded sagas leave no records, but the new run has to know that it repeats something.
     if kept.markers.discarded:
-        yield c.TakeOver(forgotten=tuple(kept.markers.discarded))
+        yield c.InheritJournal(forgotten=tuple(kept.markers.discarded))
     # The unfinished steps come first. They let the new run recognize the same call, and keep its idempotency key.
     for code, layer in _layers(_unfinished_steps(kept)):
-        yield c.TakeOver(_entries(layer.values()), forgotten=tuple(layer), code=code)
+        yield c.InheritJournal(_entries(layer.values()), forgotten=tuple(layer), code=code)
     for code, layer in _layers(kept.reusable):
-        yield c.TakeOver(_entries(layer.values()), offered=tuple(layer), code=code)
+        yield c.InheritJournal(_entries(layer.values()), offered=tuple(layer), code=code)
 
 
 def _unfinished_steps(kept: History) -> Iterable[Recorded]:
@@ -118,13 +118,13 @@ def _call_of(record: Recorded) -> tuple[str, str, str | None, str | None]:
     return record.position, record.kind, record.name, record.digest
 
 
-def _warn_of_doubts(transaction: Transaction, key: int, source: RunState, kept: History) -> None:
+def _log_warnings(transaction: Transaction, key: int, source: RunState, kept: History) -> None:
     """Log warnings to the new run about kept work that may be incomplete, and finished work that it may repeat."""
     warnings = [late.reuse_warning for late in kept.reusable if late.is_unverified]
     if kept.discarded_results and is_retry(transaction.state(key)):
         warnings += warnings_for_retry(kept)
     if kept.finished_cleanups:
-        warnings.append(warning_about(kept.finished_cleanups))
+        warnings.append(cleanup_warning(kept.finished_cleanups))
     if cleanup_problem(source) is not None:
         warnings.append(f"the unfinished cleanup of run {source.id} may have undone steps that this run keeps")
     for text in dict.fromkeys(warnings):
@@ -180,7 +180,8 @@ def _entries_of(record: Recorded) -> Iterator[_NumberedEntry]:
             yield _NumberedEntry(begun.number, started)
         elif record.completed is None:
             yield _NumberedEntry(
-                begun.number, started._replace(value=None if record.key is None else encode({KEY: record.key}))
+                begun.number,
+                started._replace(value=None if record.key is None else encode({IDEMPOTENCY_KEY_FIELD: record.key})),
             )
     if record.completed is not None:
         last = record.completed

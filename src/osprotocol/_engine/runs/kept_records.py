@@ -16,7 +16,7 @@ from osprotocol._engine.runs import rollbacks
 from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.formats import SAGAS
-from osprotocol._lifecycle.positions import behind
+from osprotocol._lifecycle.positions import downstream_of
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.compat.old_journals import without_cancelled_children
 from osprotocol._runtime.replay.finished_cleanups import finished_cleanups
@@ -25,7 +25,7 @@ from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.replay.retry_plan import RetryPlan, plan_after_interruption, plan_retry
 from osprotocol._runtime.replay.saga_blocks import block_of, is_in_rollback
-from osprotocol._runtime.stored.events import CANCEL, LATE, POSTPONED, STOPPED_TURN
+from osprotocol._runtime.stored.events import CANCEL, LATE_RESULT, POSTPONED, STOPPED_TURN_PREFIX
 from osprotocol._runtime.stored.markers import announces_checkpoints
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Transaction
@@ -35,7 +35,7 @@ from osprotocol.protocol.events import STEPS_RUNNING
 from osprotocol.protocol.run import RunStatus
 
 _USE_FORK = f"use fork(after_step=...) with an earlier step, but check first: {_prices.FORK}"
-_EXECUTED = ("step.started", "step.retrying", "step.completed", "step.failed", "child.started")
+_BEGUN_EVENT_TYPES = ("step.started", "step.retrying", "step.completed", "step.failed", "child.started")
 """The types of the events which show that a step or child run has begun."""
 
 
@@ -73,7 +73,7 @@ def plan_for_retry(state: RunState, events: list[Event]) -> tuple[History, Retry
 
 
 def _plan(state: RunState, cleanup: _Cleanup) -> tuple[History, RetryPlan]:
-    history = read_journal(cleanup.other_events())
+    history = read_journal(cleanup.events_without_cleanup())
     causes = _causes_of_end(state, history)
     return history, plan_after_interruption(history) if causes is None else plan_retry(history, causes)
 
@@ -105,13 +105,13 @@ class _Cleanup:
 
     def __init__(self, state: RunState, events: list[Event]) -> None:
         cancel_index = next((index for index, event in enumerate(events) if event.type == CANCEL), len(events))
-        self._before = events[:cancel_index]
-        self._since = events[cancel_index:]
+        self._before_cancel = events[:cancel_index]
+        self._since_cancel = events[cancel_index:]
         """The events from the delivery of the cancel on, which is the first of them; empty without a cancel."""
-        may_have_rollback = bool(self._since) and state.format >= SAGAS
+        may_have_rollback = bool(self._since_cancel) and state.format >= SAGAS
         history = read_journal(events if may_have_rollback else ())
         self._blocks = history.saga_blocks()
-        self._incomplete = {position for position, block in self._blocks.items() if block.completed is None}
+        self._incomplete_sagas = {position for position, block in self._blocks.items() if block.completed is None}
         """The positions of the sagas that have not completed."""
         self._handlers = self._harmless_handlers(history)
 
@@ -124,9 +124,11 @@ class _Cleanup:
         """
         rollback_end_by_saga = {position: block.rolled_back for position, block in self._blocks.items()}
         interrupted = [
-            position for position, end in rollback_end_by_saga.items() if end and end.number > self._since[0].number
+            position
+            for position, end in rollback_end_by_saga.items()
+            if end and end.number > self._since_cancel[0].number
         ]
-        handlers = set(behind(history.recorded, interrupted))
+        handlers = set(downstream_of(history.recorded, interrupted))
         others = (
             record
             for position, record in history.recorded.items()
@@ -135,7 +137,7 @@ class _Cleanup:
         keeps_work = any(record.is_call for record in (*others, *history.reusable))
         return set() if keeps_work else handlers
 
-    def other_events(self) -> list[Event]:
+    def events_without_cleanup(self) -> list[Event]:
         """Return the run's events without those of the cleanup.
 
         Some events after the cancel stay: late results, postponements, the markers of checkpoints, the harmless
@@ -144,41 +146,43 @@ class _Cleanup:
         """
         later = (
             event
-            for event in self._since
-            if event.type in (LATE, POSTPONED)
+            for event in self._since_cancel
+            if event.type in (LATE_RESULT, POSTPONED)
             or announces_checkpoints(event.type, event.name)
             or event.position in self._handlers
-            or block_of(event.position or "", self._incomplete)
+            or block_of(event.position or "", self._incomplete_sagas)
         )
-        return [*without_cancelled_children(self._before), *later]
+        return [*without_cancelled_children(self._before_cancel), *later]
 
     @property
     def has_run(self) -> bool:
         """Whether the cleanup has begun a step or child run, which may have undone work that a retry would keep."""
         # The steps that only store what a cancelled agent has done undo nothing.
-        positions = (position for position, name in self._begun() if not name.startswith(STOPPED_TURN))
+        positions = (position for position, name in self._begun_calls() if not name.startswith(STOPPED_TURN_PREFIX))
         return not all(position in self._handlers or self._is_of_saga(position) for position in positions)
 
-    def _begun(self) -> Iterator[tuple[str, str]]:
+    def _begun_calls(self) -> Iterator[tuple[str, str]]:
         """Yield the position and name of each step and child run that the events after the cancel show.
 
         This includes the steps that began after the cancel and are only known to have been running, since they may have
         had their effect too.
         """
-        for event in self._since:
-            if event.type in _EXECUTED:
+        for event in self._since_cancel:
+            if event.type in _BEGUN_EVENT_TYPES:
                 yield event.position or "", event.name or ""
             elif event.type == STEPS_RUNNING:
-                cancelled_at = to_iso(self._since[0].at)
+                cancelled_at = to_iso(self._since_cancel[0].at)
                 steps = decode(event.value)["steps"]
                 yield from ((step["key"], step["name"]) for step in steps if step["startedAt"] >= cancelled_at)
 
     def _is_of_saga(self, position: str) -> bool:
         """Return whether a position is that of an undo, or inside a saga that the cancel has interrupted."""
-        block = block_of(position, self._incomplete)
+        block = block_of(position, self._incomplete_sagas)
         if block is None:
             return False
-        return self._blocks[block].started.number < self._since[0].number or is_in_rollback(position, self._blocks)
+        return self._blocks[block].started.number < self._since_cancel[0].number or is_in_rollback(
+            position, self._blocks
+        )
 
 
 def _causes_of_end(state: RunState, history: History) -> tuple[str, ...] | None:
@@ -192,13 +196,13 @@ def _causes_of_end(state: RunState, history: History) -> tuple[str, ...] | None:
         return details["position"], *details.get("others", ())
     if state.status is RunStatus.FAILED and "timeoutMs" not in details:
         return ()
-    if state.cancel_by is None and (rejected := _rejected(history)):
+    if state.cancel_by is None and (rejected := _last_rejected_approval(history)):
         # Nobody cancelled the run, so an uncaught rejection did. As a cause, that approval is requested again.
         return (rejected,)
     return None
 
 
-def _rejected(history: History) -> str | None:
+def _last_rejected_approval(history: History) -> str | None:
     """Return the position of the last approval that the code received as not approved; None if there is none."""
     for position in reversed(history.order):
         record = history.recorded[position]
@@ -230,7 +234,7 @@ def check_children(transaction: Transaction, state: RunState, kept: History) -> 
             raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
 
 
-def last_kept(events: list[Event], after_step: str | None) -> int:
+def last_event_to_copy(events: list[Event], after_step: str | None) -> int:
     """Return the number of the last event that a fork copies; 0 if the fork starts from the beginning.
 
     That is the event which completed `after_step`, a step's name or position, or the end of a saga that follows it

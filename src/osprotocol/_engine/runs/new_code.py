@@ -18,7 +18,7 @@ from typing import Any
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.replay.reader import read_journal
-from osprotocol._runtime.versions import definitions_elsewhere, known_in
+from osprotocol._runtime.versions import definitions_elsewhere, imported_definitions_in
 from osprotocol._store import messages
 from osprotocol._store.queries import scalar
 from osprotocol._store.rows import LogRow
@@ -38,7 +38,7 @@ def newer_code(transaction: Transaction, run: RunState) -> str | None:
     or if the newest code has executed it last. It is also None if the newest code did not match the journal, and the
     code that executed the run last is still deployed.
     """
-    transaction.expect("last_claim", run.key)
+    transaction.expect_read("last_claim", run.key)
     worker_rows = transaction.rows("living_workers")
     # Passing 0 as the time includes the workers whose heartbeat is overdue.
     definitions = definitions_elsewhere(worker_rows, None, run, transaction.state_if_any, 0)
@@ -56,7 +56,9 @@ def newer_code(transaction: Transaction, run: RunState) -> str | None:
     if set(source_versions) <= {last_version}:
         return None
     # Code is as old as the first worker that had it, so an old worker that restarts changes nothing.
-    all_definitions = (known_in(accepts).get(run.workflow) for _, accepts in transaction.rows("code_of_workers"))
+    all_definitions = (
+        imported_definitions_in(accepts).get(run.workflow) for _, accepts in transaction.rows("code_of_workers")
+    )
     oldest_first = [definition.source_version for definition in all_definitions if definition is not None]
     newest = max(source_versions, key=lambda version: oldest_first.index(version) if version in oldest_first else -1)
     newest_code = next(definition.code for definition in definitions if definition.source_version == newest)
@@ -67,7 +69,7 @@ def newer_code(transaction: Transaction, run: RunState) -> str | None:
     return newest
 
 
-def wake(transaction: Transaction, keys: Iterable[int]) -> None:
+def wake_for_messages(transaction: Transaction, keys: Iterable[int]) -> None:
     """Wake each of these runs that older code has parked and that has an unread message."""
     transaction.for_each(_wake, list(keys))
 
@@ -80,16 +82,16 @@ def _wake(transaction: Transaction, key: int) -> None:
 
 
 def wake_parked(transaction: Transaction, keys: list[int]) -> None:
-    """Do the same as `wake`, for runs of which few have messages. One query first excludes those that have none."""
-    wake(transaction, transaction.keys("runs_with_messages", encode(keys)))
+    """Do the same as `wake_for_messages`, after one query has excluded the runs without messages."""
+    wake_for_messages(transaction, transaction.keys("runs_with_messages", encode(keys)))
 
 
-def is_woken_for_other(transaction: Transaction, run: RunState, source_version: str) -> bool:
+def is_woken_for_other_code(transaction: Transaction, run: RunState, source_version: str) -> bool:
     """Return whether a run was woken for newer code than `source_version`, and so should be left to that code."""
     # The event that woke the run may be part of this transaction, and so not be stored yet.
     unstored_causes = [
         event.value
-        for dirty in transaction.altered
+        for dirty in transaction.dirty_runs
         if dirty.state is run
         for event in dirty.events
         if event.number == run.wake
@@ -100,7 +102,7 @@ def is_woken_for_other(transaction: Transaction, run: RunState, source_version: 
     return cause == c.BY_NEW_CODE and newer_code(transaction, run) not in (None, source_version)
 
 
-def log_move(transaction: Transaction, run: RunState, version: str | None, events: list[Event]) -> None:
+def log_version_change(transaction: Transaction, run: RunState, version: str | None, events: list[Event]) -> None:
     """Log to a run that was just claimed that it has moved to another version, if it has.
 
     `version` is what the claiming worker's workflow declares, and `events` are the events before this claim.

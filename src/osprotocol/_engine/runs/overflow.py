@@ -37,11 +37,11 @@ def admit_queued_runs(transaction: Transaction) -> None:
     }
     transaction.changed_queues.clear()
     arrived = [
-        run.state for run in transaction.altered if run.before is not None and _has_arrived(run.before, run.state)
+        run.state for run in transaction.dirty_runs if run.before is not None and _has_arrived(run.before, run.state)
     ]
-    for state in sorted(arrived, key=_age):
+    for state in sorted(arrived, key=_creation_order):
         with transaction.isolated(f"cannot apply when_full of run {state.id}"):
-            _cancel_outdated(transaction, state, str(state.when_full), _age(state))
+            _cancel_displaced_runs(transaction, state, str(state.when_full), _creation_order(state))
     quotas = admission.Quotas(admission.rows_in(transaction))
     prefetched_lanes = None
     for index, queue in enumerate(queues):
@@ -57,7 +57,7 @@ def admit_queued_runs(transaction: Transaction) -> None:
             with transaction.isolated("cannot read the runs that wait for a limit"):
                 admission.prefetch(transaction, queues[index:], quotas)
         with transaction.isolated("cannot admit the runs that wait for a limit"):
-            dirty_runs = transaction.dirty_runs_in_queues(queue, queue + admission.SIDE)
+            dirty_runs = transaction.dirty_runs_in_queues(queue, queue + admission.SIDE_QUEUE_SUFFIX)
             # A new run that is held changes nothing for the other runs, so its start must not pay for a search past a
             # held backlog.
             if queue in changed_beyond_joins or any(
@@ -84,19 +84,19 @@ def apply_when_full(transaction: Transaction, start: c.Start, when_full: str) ->
     admission.lock(transaction, start.line)
     if when_full != "join":
         # `ALL_ROWS` serves as infinity here: every existing run is older than this start.
-        _cancel_outdated(transaction, start, when_full, (ALL_ROWS, 0))
+        _cancel_displaced_runs(transaction, start, when_full, (ALL_ROWS, 0))
         return None
     quotas = admission.Quotas(admission.rows_in(transaction))
     admission.fill(transaction, start.line, quotas)
     quota = quotas.of(start)
-    active = _active(transaction, start.line, max(quota.runs or 0, quota.starts or 0))
+    active = _active_runs(transaction, start.line, max(quota.runs or 0, quota.starts or 0))
     is_full = quota.runs is not None and len(active) >= quota.runs
     if not is_full and not _is_rate_exhausted(transaction, start.line, quota, active):
         return None
     # A start cannot use the result of another workflow.
-    same_workflow = _active(transaction, start.line, 1, start.workflow)
+    same_workflow = _active_runs(transaction, start.line, 1, start.workflow)
     # Prefer a run that has a slot, and then the oldest.
-    return min(same_workflow, key=lambda run: (run.placed_at is None, _age(run)), default=None)
+    return min(same_workflow, key=lambda run: (run.placed_at is None, _creation_order(run)), default=None)
 
 
 def is_due(start: c.Start, now: int) -> bool:
@@ -104,7 +104,9 @@ def is_due(start: c.Start, now: int) -> bool:
     return (start.start_at is None or start.start_at <= now) and not (start.expires_at and start.is_expired(now))
 
 
-def _cancel_outdated(transaction: Transaction, new: c.Start | RunState, when_full: str, age: tuple[int, int]) -> None:
+def _cancel_displaced_runs(
+    transaction: Transaction, new: c.Start | RunState, when_full: str, age: tuple[int, int]
+) -> None:
     """Cancel the runs that have to make way for a new run, if the limit is reached.
 
     Args:
@@ -112,7 +114,7 @@ def _cancel_outdated(transaction: Transaction, new: c.Start | RunState, when_ful
         new: a start that is not stored yet, or a run that a caller's own transaction has stored.
         when_full: ``cancel`` cancels as many of the oldest active runs as the new run needs for a slot, and at least
             one if the rate is exhausted. ``replace`` cancels all queued runs, and none that has a slot.
-        age: the `_age` of the new run. Only older runs are counted and cancelled.
+        age: the `_creation_order` of the new run. Only older runs are counted and cancelled.
     """
     queue = new.line
     assert queue is not None, "only for runs with a limit"
@@ -123,7 +125,7 @@ def _cancel_outdated(transaction: Transaction, new: c.Start | RunState, when_ful
     if isinstance(new, RunState) and not admission.is_queued(transaction.state(new.key)):
         return
     quota = quotas.of(new)
-    active = [run for run in _active(transaction, queue, ALL_ROWS) if _age(run) < age]
+    active = [run for run in _active_runs(transaction, queue, ALL_ROWS) if _creation_order(run) < age]
     queued = [run for run in active if run.placed_at is None]
     is_rate_exhausted = _is_rate_exhausted(transaction, queue, quota, active)
     if when_full == "cancel":
@@ -143,18 +145,18 @@ def _is_rate_exhausted(transaction: Transaction, queue: str, quota: Quota, activ
     queued_count = sum(run.placed_at is None for run in active)
     return (
         queued_count >= quota.starts
-        or admission.RecentStarts(transaction, queue, quota).nth(quota.starts - queued_count) is not None
+        or admission.RecentStarts(transaction, queue, quota).nth_newest(quota.starts - queued_count) is not None
     )
 
 
-def _active(transaction: Transaction, queue: str, count: int, workflow: str | None = None) -> list[RunState]:
+def _active_runs(transaction: Transaction, queue: str, count: int, workflow: str | None = None) -> list[RunState]:
     """Return the active runs of a queue, oldest first; with `workflow`, only the runs of that workflow.
 
     The list may be incomplete, but has at least `count` runs with a slot and `count` queued runs, if so many exist.
     Expired runs that no worker has cancelled yet are cancelled here, so that no start joins them.
     """
     while True:
-        runs = _unfinished(transaction, queue, count, workflow)
+        runs = _read_active_runs(transaction, queue, count, workflow)
         expired = [run for run in runs if run.expires_at and run.is_expired(transaction.now)]
         if not expired:
             return runs
@@ -162,13 +164,13 @@ def _active(transaction: Transaction, queue: str, count: int, workflow: str | No
             transaction.apply(run.key, c.TimerDue())
 
 
-def _unfinished(transaction: Transaction, queue: str, count: int, workflow: str | None) -> list[RunState]:
-    """Return the same runs as `_active`, but including the expired runs, and without changing any."""
+def _read_active_runs(transaction: Transaction, queue: str, count: int, workflow: str | None) -> list[RunState]:
+    """Return the same runs as `_active_runs`, but including the expired runs, and without changing any."""
     changed_keys, now = [dirty.state.key for dirty in transaction.dirty_runs_in_queues(queue)], transaction.now
     # Read extra rows, because the runs that this transaction has changed may no longer be active.
     row_limit = min(count + admission.rounded_up(len(changed_keys)), ALL_ROWS)
-    transaction.expect("active_in_line", queue, workflow, row_limit, now)
-    transaction.expect("active_with_place", queue, workflow, row_limit)
+    transaction.expect_read("active_in_line", queue, workflow, row_limit, now)
+    transaction.expect_read("active_with_place", queue, workflow, row_limit)
     stored_keys = transaction.keys("active_with_place", queue, workflow, row_limit)
     stored_keys += transaction.keys("active_in_line", queue, workflow, row_limit, now)
     transaction.preload(stored_keys)
@@ -181,9 +183,9 @@ def _unfinished(transaction: Transaction, queue: str, count: int, workflow: str 
         and run.cancel == "none"
         and (run.placed_at is not None or run.wake_at is None or run.wake_at <= now)
     ]
-    return sorted(active, key=_age)
+    return sorted(active, key=_creation_order)
 
 
-def _age(run: RunState) -> tuple[int, int]:
+def _creation_order(run: RunState) -> tuple[int, int]:
     """Return the key that sorts runs from the oldest to the newest."""
     return run.created_at, run.key

@@ -2,8 +2,8 @@
 
 Pausing a worker queue or a workflow changes one setting and no run. So admission checks each queued run against that
 setting, and skips a paused run, which keeps its order. A resume changes no run either, so nothing would fill the slots
-that stayed free. Therefore a skip is noted in the setting `_SKIPPED`, and `refill_queues` then visits the queue of
-every limit.
+that stayed free. Therefore a skip is noted in the setting `_SKIPPED_SETTING`, and `refill_queues` then visits the queue
+of every limit.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 
-PAUSES = "pauses"
+PAUSES_SETTING = "pauses"
 """The name of the setting that stores all pauses, and of the lock that guards it."""
-_SKIPPED = "skipped under pauses"
+_SKIPPED_SETTING = "skipped under pauses"
 """A setting that exists while skipped runs may wait beside a free slot. Its value is the `Pauses.version` under which a
 run was last skipped."""
-_AT_ONCE = 250
+_MAX_QUEUES_PER_COMMIT = 250
 """How many limit queues one commit refills."""
 
 
@@ -37,23 +37,23 @@ class PausedRuns:
     """
 
     def __init__(self, transaction: Transaction) -> None:
-        self.pauses = Pauses(scalar(transaction.rows("find_setting", PAUSES)))
+        self.pauses = Pauses(scalar(transaction.rows("find_setting", PAUSES_SETTING)))
         self.lanes: set[str] = set()
-        self._queues = declared_queues(transaction.rows("living_workers")) if self.pauses else {}
+        self._declared_queues = declared_queues(transaction.rows("living_workers")) if self.pauses else {}
 
-    def skips(self, transaction: Transaction, run: RunState) -> bool:
+    def should_skip(self, transaction: Transaction, run: RunState) -> bool:
         """Return whether the queue or workflow of a run or of one of its ancestors is paused.
 
-        The first such run in a transaction also writes `_SKIPPED`, so that the resume is certain to admit it.
+        The first such run in a transaction also writes `_SKIPPED_SETTING`, so that the resume is certain to admit it.
         """
-        paused = self.pauses.find_paused(run, transaction.state_if_any, self._queues.get)
+        paused = self.pauses.find_paused(run, transaction.state_if_any, self._declared_queues.get)
         if paused and not self.lanes:
             # Read the pauses again under their lock. A concurrent resume has then either committed, and is seen here,
-            # or commits later, and finds `_SKIPPED`.
-            transaction.lock(PAUSES)
-            self.pauses = Pauses(scalar(transaction.rows("find_setting", PAUSES)))
-            if paused := self.pauses.find_paused(run, transaction.state_if_any, self._queues.get):
-                transaction.execute("put_setting", _SKIPPED, self.pauses.version)
+            # or commits later, and finds `_SKIPPED_SETTING`.
+            transaction.lock(PAUSES_SETTING)
+            self.pauses = Pauses(scalar(transaction.rows("find_setting", PAUSES_SETTING)))
+            if paused := self.pauses.find_paused(run, transaction.state_if_any, self._declared_queues.get):
+                transaction.execute("put_setting", _SKIPPED_SETTING, self.pauses.version)
         if paused:
             self.lanes.add(" ".join(filter(None, (paused.run.workflow, paused.run.queue))))
         return paused is not None
@@ -74,31 +74,36 @@ def paused_lanes(transaction: Transaction) -> list[str]:
 async def refill_queues(writer: Writer) -> None:
     """Admit the runs that were skipped under pauses that have ended, with one commit for each batch of queues.
 
-    Survives a crash: `_SKIPPED` stays until all queues are done, and each worker that joins calls this function.
+    Survives a crash: `_SKIPPED_SETTING` stays until all queues are done, and each worker that joins calls this
+    function.
     """
-    settings = dict(await writer.execute(lambda transaction: transaction.rows("find_two_settings", _SKIPPED, PAUSES)))
-    # While any pause lasts, the refill may skip runs again, so it must leave `_SKIPPED` for a later refill.
-    version = None if Pauses(settings.get(PAUSES)) else settings.get(_SKIPPED)
-    after = "" if _SKIPPED in settings else None
+    settings = dict(
+        await writer.execute(
+            lambda transaction: transaction.rows("find_two_settings", _SKIPPED_SETTING, PAUSES_SETTING)
+        )
+    )
+    # While any pause lasts, the refill may skip runs again, so it must leave `_SKIPPED_SETTING` for a later refill.
+    version = None if Pauses(settings.get(PAUSES_SETTING)) else settings.get(_SKIPPED_SETTING)
+    after = "" if _SKIPPED_SETTING in settings else None
     while after is not None:
-        after = await writer.execute(partial(_refill_some, version=version, after=after))
+        after = await writer.execute(partial(_refill_batch, version=version, after=after))
 
 
-def _refill_some(transaction: Transaction, version: str | None, after: str) -> str | None:
+def _refill_batch(transaction: Transaction, version: str | None, after: str) -> str | None:
     """Mark a batch of limit queues as changed, so that the end of this commit admits their runs.
 
     Args:
         transaction: the commit.
-        version: after the last batch, `_SKIPPED` is deleted if it still has this value. None keeps it.
+        version: after the last batch, `_SKIPPED_SETTING` is deleted if it still has this value. None keeps it.
         after: the last queue of the previous batch; "" for the first batch.
 
     Returns:
         The last queue of this batch; None if no queues were left.
     """
-    if queues := [queue for (queue,) in transaction.rows("lines_with_queued_runs", after, _AT_ONCE)]:
+    if queues := [queue for (queue,) in transaction.rows("lines_with_queued_runs", after, _MAX_QUEUES_PER_COMMIT)]:
         transaction.changed_queues.update(dict.fromkeys(queues, True))
         return str(queues[-1])
-    transaction.lock(PAUSES)
-    if scalar(transaction.rows("find_setting", _SKIPPED)) == version:
-        transaction.execute("forget_setting", _SKIPPED)
+    transaction.lock(PAUSES_SETTING)
+    if scalar(transaction.rows("find_setting", _SKIPPED_SETTING)) == version:
+        transaction.execute("forget_setting", _SKIPPED_SETTING)
     return None

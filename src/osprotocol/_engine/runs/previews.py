@@ -1,8 +1,8 @@
 """Previews an action on a run: whether the action would be accepted, and which sagas a retry would repeat.
 
 The console offers only the actions that would succeed. To avoid a second copy of their rules, this module executes the
-real rules in a `Preview`, which is a transaction on a reader's snapshot that stores nothing. A `Budget` bounds how much
-a preview may read.
+real rules in a `PreviewTransaction`, which is a transaction on a reader's snapshot that stores nothing. A `ReadBudget`
+bounds how much a preview may read.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.retry_plan import RetryPlan
-from osprotocol._runtime.replay.saga_blocks import block_of, rolled_back
-from osprotocol._store.preview import Budget, OverBudgetError, Preview
+from osprotocol._runtime.replay.saga_blocks import block_of, outermost_rolled_back
+from osprotocol._store.preview import OverBudgetError, PreviewTransaction, ReadBudget
 from osprotocol._store.reader import Reader
 from osprotocol._text.retries import RepeatedSagas
 from osprotocol.engine import Acting
 from osprotocol.errors import CorruptDatabaseError, OSProtocolError, RunError, UsageError
 from osprotocol.protocol.run import RunStatus
 
-FOR_ONE_RUN = Budget(queries=2_000, events=20_000)
+FOR_ONE_RUN = ReadBudget(queries=2_000, events=20_000)
 """The budget for a page or command about a single run."""
-FOR_EACH_OF_MANY = Budget(queries=100, events=500)
+FOR_EACH_OF_MANY = ReadBudget(queries=100, events=500)
 """The budget for each run in a list. It is small, because a list has many rows and refreshes itself."""
 
 
@@ -39,7 +39,7 @@ class Fork(NamedTuple):
 
 
 def rejection_of(
-    preview: Preview, run: RunState, command: c.ControlCommand | Fork, actor: Acting | None
+    preview: PreviewTransaction, run: RunState, command: c.ControlCommand | Fork, actor: Acting | None
 ) -> OSProtocolError | None:
     """Return the error that a command of `actor` would raise now; None if the command would be accepted.
 
@@ -51,7 +51,7 @@ def rejection_of(
             case Fork(by, after_step):
                 retry_fork.check(preview, run.key, retry_fork.NewRun("", "fork", after_step, False, by, actor))
             case c.RetryRun(by, again):
-                preview.expect_retry_reads(run)
+                preview.prefetch_for_retry(run)
                 retry_fork.check(preview, run.key, retry_fork.NewRun("", "retry", None, again, by, actor))
             case _:
                 preview.apply(run.key, command, actor=actor)
@@ -71,7 +71,7 @@ def read_repeated_sagas(reader: Reader, now: int, run_id: str, retry_id: str | N
         run_id: the id of the failed or cancelled run.
         retry_id: the id of its retry, if that exists already.
     """
-    preview = Preview(reader, now, FOR_ONE_RUN)
+    preview = PreviewTransaction(reader, now, FOR_ONE_RUN)
     try:
         run = preview.find(run_id)
         if run is None:
@@ -83,15 +83,15 @@ def read_repeated_sagas(reader: Reader, now: int, run_id: str, retry_id: str | N
         return None
 
 
-def _may_have_sagas(preview: Preview, run: RunState) -> bool:
+def _may_have_sagas(preview: PreviewTransaction, run: RunState) -> bool:
     """Return whether the format of the run or of a descendant allows sagas. This reads no journal."""
     [(highest_format, _)] = preview.rows("family_summary", run.key)
     return bool(highest_format >= SAGAS)
 
 
-def _repeated_sagas(preview: Preview, run: RunState, retry: RunState | None) -> RepeatedSagas:
+def _repeated_sagas(preview: PreviewTransaction, run: RunState, retry: RunState | None) -> RepeatedSagas:
     history, plan = plan_for_retry(run, preview.journal(run.key))
-    undone = rolled_back(history.saga_blocks())
+    undone = outermost_rolled_back(history.saga_blocks())
     repeated = undone.keys() & plan.forgotten
     children = [_repeated_sagas(preview, child, retry) for child in _retried_children(preview, history, plan, retry)]
     keeps_own_work = any(
@@ -106,13 +106,13 @@ def _repeated_sagas(preview: Preview, run: RunState, retry: RunState | None) -> 
 
 
 def _retried_children(
-    preview: Preview, history: History, plan: RetryPlan, retry: RunState | None
+    preview: PreviewTransaction, history: History, plan: RetryPlan, retry: RunState | None
 ) -> Iterator[RunState]:
     """Yield the failed and cancelled child runs that a retry continues.
 
     The children inside a rolled-back saga are left out, because they start anew.
     """
-    undone = rolled_back(history.saga_blocks())
+    undone = outermost_rolled_back(history.saga_blocks())
     for record in rollbacks.children_to_repeat(history, plan):
         if record.run_id is None or block_of(record.position, undone):
             continue
@@ -121,7 +121,7 @@ def _retried_children(
             yield child
 
 
-def _newest_before(preview: Preview, run_id: str, retry: RunState | None) -> RunState | None:
+def _newest_before(preview: PreviewTransaction, run_id: str, retry: RunState | None) -> RunState | None:
     """Return the last run in a run's chain of retries and forks that was created before `retry`.
 
     That may be the run itself. With `retry` None, the whole chain counts. Returns None if the run is deleted.

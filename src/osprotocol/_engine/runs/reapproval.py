@@ -6,7 +6,7 @@ vote for one payment would let anybody make further payments by forking after th
 alone. The rule also covers the decisions in child runs. A first retry only continues the work, and keeps its decisions.
 
 A *gate* is an approval that was opened from outside the run's code. It has no position, and holds the whole run.
-`Review` handles the requests of the code, and `copy_gates` handles gates.
+`DecisionReview` handles the requests of the code, and `copy_gates` handles gates.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.edits import shown_digest
 from osprotocol._lifecycle.eligibility import VoterSlot, voter_slot_of
 from osprotocol._lifecycle.formats import SAGAS
-from osprotocol._lifecycle.positions import behind
-from osprotocol._lifecycle.rules import parse_rules, text_of
+from osprotocol._lifecycle.positions import downstream_of
+from osprotocol._lifecycle.rules import encode_rules, parse_rules
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
@@ -38,14 +38,14 @@ from osprotocol.engine import Acting
 from osprotocol.errors import InvalidTransitionError, _prices
 from osprotocol.protocol.run import RunStatus
 
-Judge = Callable[[RequestState], bool]
+CouldDecide = Callable[[RequestState], bool]
 """A function that returns whether the creator of a new run could have decided a request alone."""
-_MOST_WARNINGS = 20
+_MAX_WARNINGS = 20
 """How many warnings a review logs to the new run at most."""
 
 
-def judge_for(transaction: Transaction, by: str, actor: Acting | None) -> Judge:
-    """Return the `Judge` for a run that the person `by` creates.
+def could_decide_as(transaction: Transaction, by: str, actor: Acting | None) -> CouldDecide:
+    """Return the `CouldDecide` for a run that the person `by` creates.
 
     The person counts as a starter of the run, so a four-eyes rule excludes them. Delegations and acting as a deputy do
     not count. `actor` is the user for whom a server acts; None outside a server.
@@ -56,7 +56,7 @@ def judge_for(transaction: Transaction, by: str, actor: Acting | None) -> Judge:
             return False
         rules = parse_rules(request.rules)
         rules = rules._replace(starters=(by, *rules.starters), handed=())
-        unanswered = request._replace(rules=text_of(rules), responses="[]")
+        unanswered = request._replace(rules=encode_rules(rules), responses="[]")
         eligibility = eligibility_of(
             transaction.rows, by, [unanswered], transaction.now, strict=actor is not None and actor.strict
         )
@@ -69,15 +69,15 @@ def judge_for(transaction: Transaction, by: str, actor: Acting | None) -> Judge:
 def deny_all(request: RequestState) -> bool:
     """Return False for every request but a wait for a message, which is not a decision.
 
-    This is the `Judge` to use when no person creates the run, as with a child run.
+    This is the `CouldDecide` to use when no person creates the run, as with a child run.
     """
     return request.kind == "message"
 
 
-class Review:
+class DecisionReview:
     """Finds the decisions in a run and its descendants that a fork or a repeated retry must not inherit.
 
-    Call `drop_decisions` before the new run is created, and `warn` afterwards.
+    Call `drop_decisions` before the new run is created, and `log_warnings` afterwards.
 
     Args:
         transaction: the commit, or a preview.
@@ -91,9 +91,9 @@ class Review:
     """
 
     def __init__(
-        self, transaction: Transaction, could_decide: Judge, rests_on_gate_by_key: dict[int, bool] | None = None
+        self, transaction: Transaction, could_decide: CouldDecide, rests_on_gate_by_key: dict[int, bool] | None = None
     ) -> None:
-        self._transaction, self._judge = transaction, could_decide
+        self._transaction, self._could_decide = transaction, could_decide
         self._rests_on_gate_by_key = {} if rests_on_gate_by_key is None else rests_on_gate_by_key
         self._warnings: dict[str, None] = {}
         self.repeats_children = False
@@ -110,7 +110,7 @@ class Review:
         """
         dropped_positions = set()
         for record in self._records_of(source, kept):
-            if not self._must_ask(record):
+            if not self._must_ask_again(record):
                 continue
             if kept.recorded.get(record.position) is record:
                 dropped_positions.add(record.position)
@@ -122,7 +122,9 @@ class Review:
                 record.begun = (record.begun or record.last)._replace(type="child.started", value=encode(marked_start))
                 record.completed, self.repeats_children = None, True
         _check_sagas_stay_whole(source, source, kept, dropped_positions)
-        later = dict.fromkeys((*behind(kept.recorded, dropped_positions), *hosted_after(kept, dropped_positions)))
+        later = dict.fromkeys(
+            (*downstream_of(kept.recorded, dropped_positions), *hosted_after(kept, dropped_positions))
+        )
         kept.set_aside(sorted(dropped_positions), [position for position in later if position not in dropped_positions])
 
     def has_decisions(self, run: RunState) -> bool:
@@ -138,15 +140,15 @@ class Review:
         ended = (
             record
             for record in records
-            if record.completed and (record.kind == "child" or record.name in decisions.KINDS)
+            if record.completed and (record.kind == "child" or record.name in decisions.DECISION_KINDS)
         )
         # Check every record instead of stopping at the first, because the checks also collect warnings.
-        to_ask_again = [record for record in ended if self._must_ask(record)]
+        to_ask_again = [record for record in ended if self._must_ask_again(record)]
         if run.status is RunStatus.COMPLETED and run.format >= SAGAS and run.parent is not None:
             # The error names the parent, which would otherwise take the child's outcome without the decision.
             parent = self._transaction.state(run.parent)
             _check_sagas_stay_whole(parent, run, history, [record.position for record in to_ask_again])
-        if to_ask_again or any(_own_gates_to_copy(self._transaction, run, run.event, self._judge)):
+        if to_ask_again or any(_own_gates_to_copy(self._transaction, run, run.event, self._could_decide)):
             return True
         return self._rests_on_earlier_gate(run)
 
@@ -159,7 +161,7 @@ class Review:
         checked_keys, has_gate = [run.key], False
         for earlier in _continued_runs(self._transaction, run):
             has_gate = bool(
-                _gates_to_pass_again(self._transaction, earlier, self._judge) or answer_by_key.get(earlier.key)
+                _gates_to_pass_again(self._transaction, earlier, self._could_decide) or answer_by_key.get(earlier.key)
             )
             if has_gate or earlier.key in answer_by_key:
                 break
@@ -167,9 +169,9 @@ class Review:
         answer_by_key.update(dict.fromkeys(checked_keys, has_gate))
         return has_gate
 
-    def warn(self, key: int) -> None:
+    def log_warnings(self, key: int) -> None:
         """Log to the new run `key` which decisions it depends on although they cannot be requested again."""
-        for text in list(self._warnings)[:_MOST_WARNINGS]:
+        for text in list(self._warnings)[:_MAX_WARNINGS]:
             self._transaction.log(LogRow(key, self._transaction.now, "warning", text, 1))
 
     def _records_of(self, run: RunState, history: History) -> list[Recorded]:
@@ -180,7 +182,7 @@ class Review:
         transaction = self._transaction
         if past := [
             request
-            for request in _of_past_chapters(transaction, run)
+            for request in _decisions_of_past_chapters(transaction, run)
             if _was_passed(request) or request.status == "answered"
         ]:
             last = max(past, key=lambda request: request.opened_at)
@@ -192,7 +194,7 @@ class Review:
         _prefetch(transaction, list(map(run_of_row, transaction.prefetch("load_run_by_id", ids))))
         return records
 
-    def _must_ask(self, record: Recorded) -> bool:
+    def _must_ask_again(self, record: Recorded) -> bool:
         """Return whether the new run must not inherit the outcome of a request or child run.
 
         That is always so for a child run without an outcome.
@@ -201,7 +203,7 @@ class Review:
             InvalidTransitionError: the child run had a decision, and was deleted.
         """
         if record.kind == "request":
-            return not _is_inherited(self._transaction, record, self._judge)
+            return not _is_inherited(self._transaction, record, self._could_decide)
         run_id = _child_id(record)
         if record.completed is None:
             if (newest := last_successor(self._transaction.find, run_id)) is not None:
@@ -241,7 +243,7 @@ def _check_sagas_stay_whole(copied: RunState, run: RunState, history: History, d
     blocks = history.saga_blocks()
     if not (blocks and dropped):
         return
-    set_aside = {*dropped, *behind(history.recorded, dropped)}
+    set_aside = {*dropped, *downstream_of(history.recorded, dropped)}
     reopened = {block_of(position, blocks) for position in dropped}
     for position, record in history.recorded.items():
         block = block_of(position, blocks)
@@ -259,7 +261,7 @@ def decided_children(transaction: Transaction, deleted: set[int]) -> list[str]:
     """Return the ids of the child runs being deleted whose decisions a fork of another run would request again.
 
     `deleted` has the keys of all runs that are being deleted. The caller writes an audit record for each id, from which
-    `Review._must_ask` later knows to reject such a fork.
+    `DecisionReview._must_ask_again` later knows to reject such a fork.
     """
     rests_on_gate_by_key: dict[int, bool] = {}
 
@@ -273,7 +275,7 @@ def decided_children(transaction: Transaction, deleted: set[int]) -> list[str]:
     runs = list(map(transaction.state, sorted(deleted)))
     retried = {run.key for run in runs if run.successor}
     of_retried_parents = (run for run in runs if run.parent in retried)
-    _prefetch(transaction, [run for run in of_retried_parents if run.length <= SHORT_JOURNAL_EVENTS])
+    _prefetch(transaction, [run for run in of_retried_parents if run.chapter_length <= SHORT_JOURNAL_EVENTS])
     return [
         run.id for run, has_decisions in zip(runs, transaction.for_each(is_decided, runs), strict=True) if has_decisions
     ]
@@ -294,7 +296,7 @@ def _result_remains(transaction: Transaction, run: RunState, deleted: set[int]) 
 def _may_have_decisions(transaction: Transaction, run: RunState, rests_on_gate_by_key: dict[int, bool]) -> bool:
     """Return whether a run depends on any decision; also True if that cannot be determined."""
     try:
-        return Review(transaction, deny_all, rests_on_gate_by_key).has_decisions(run)
+        return DecisionReview(transaction, deny_all, rests_on_gate_by_key).has_decisions(run)
     except Exception as error:
         if transaction.fails_whole_batch(error):
             raise
@@ -322,7 +324,7 @@ def _source_of(transaction: Transaction, run: RunState) -> RunState | None:
     return None if run.origin is None else transaction.find(decode(run.origin)["runId"])
 
 
-def _of_past_chapters(transaction: Transaction, run: RunState | None) -> Iterator[RequestState]:
+def _decisions_of_past_chapters(transaction: Transaction, run: RunState | None) -> Iterator[RequestState]:
     """Yield the approvals and inputs of the chapters before a run's current chapter, and of their child runs.
 
     The earlier chapters of a retry or fork may belong to its source, so the sources are searched too.
@@ -334,12 +336,12 @@ def _of_past_chapters(transaction: Transaction, run: RunState | None) -> Iterato
             for request in transaction.requests(run.key)
             if request.position is not None and request.id not in current_ids
         )
-        yield from (request for request in earlier_requests if request.kind in decisions.KINDS)
+        yield from (request for request in earlier_requests if request.kind in decisions.DECISION_KINDS)
         yield from map(RequestState._make, transaction.rows("requests_below_past_chapters", run.key))
         run = _source_of(transaction, run)
 
 
-def _is_inherited(transaction: Transaction, record: Recorded, could_decide: Judge) -> bool:
+def _is_inherited(transaction: Transaction, record: Recorded, could_decide: CouldDecide) -> bool:
     """Return whether the new run may keep the answer to a recorded request.
 
     It may if the request is an input that anybody may answer, or if the run's creator could have decided the request
@@ -364,7 +366,7 @@ def _was_passed(request: RequestState) -> bool:
 
 
 def _gates_to_copy(
-    transaction: Transaction, source: RunState, last_event: int, could_decide: Judge | None
+    transaction: Transaction, source: RunState, last_event: int, could_decide: CouldDecide | None
 ) -> Iterator[RequestState]:
     """Yield the gates that a new run must open again. The arguments are those of `copy_gates`."""
     yield from _own_gates_to_copy(transaction, source, last_event, could_decide)
@@ -375,7 +377,7 @@ def _gates_to_copy(
 
 
 def _own_gates_to_copy(
-    transaction: Transaction, source: RunState, last_event: int, could_decide: Judge | None
+    transaction: Transaction, source: RunState, last_event: int, could_decide: CouldDecide | None
 ) -> Iterator[RequestState]:
     """Yield the gates of `source` itself that a new run must open again. See `copy_gates`."""
     for gate in _gates_of(transaction, source):
@@ -386,7 +388,7 @@ def _own_gates_to_copy(
             yield gate
 
 
-def _gates_to_pass_again(transaction: Transaction, earlier: RunState, could_decide: Judge) -> list[RequestState]:
+def _gates_to_pass_again(transaction: Transaction, earlier: RunState, could_decide: CouldDecide) -> list[RequestState]:
     """Return the passed gates of a run that the creator of the new run could not have passed alone."""
     return [gate for gate in _gates_of(transaction, earlier) if _was_passed(gate) and not could_decide(gate)]
 
@@ -400,13 +402,13 @@ def _continued_runs(transaction: Transaction, run: RunState) -> Iterator[RunStat
 
     A first retry gets no copies of passed gates, so those have to be looked up in these runs.
     """
-    while run.root_of_keys != run.id and (source := _source_of(transaction, run)) is not None:
+    while run.key_root_id != run.id and (source := _source_of(transaction, run)) is not None:
         yield source
         run = source
 
 
 def copy_gates(
-    transaction: Transaction, source: RunState, key: int, last_event: int, could_decide: Judge | None
+    transaction: Transaction, source: RunState, key: int, last_event: int, could_decide: CouldDecide | None
 ) -> None:
     """Open a copy of each gate of `source` that the new run has to pass.
 
@@ -436,7 +438,7 @@ def copy_gates(
                 prompt=gate.prompt,
                 payload=payload_to_copy(transaction, gate),
                 digest=shown_digest(gate.prompt, gate.payload),
-                timeout_ms=_after_ms(gate, gate.expires_at),
+                timeout_ms=_ms_after_opening(gate, gate.expires_at),
                 approvers=tuple(approvers),
                 required=gate.required,
                 threshold=gate.threshold,
@@ -446,12 +448,12 @@ def copy_gates(
                 four_eyes=rules.four_eyes,
                 not_by=rules.not_by,
                 remind_ms=rules.remind_ms,
-                escalate_ms=_after_ms(gate, rules.escalate_at),
+                escalate_ms=_ms_after_opening(gate, rules.escalate_at),
                 escalate_to=rules.escalate_to,
             ),
         )
 
 
-def _after_ms(gate: RequestState, at: int | None) -> int | None:
+def _ms_after_opening(gate: RequestState, at: int | None) -> int | None:
     """Return the milliseconds from the opening of a gate to the instant `at`, at least 1; None if `at` is None."""
     return None if at is None else max(1, (at - gate.opened_at) // 1_000)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.attachments import WithFiles, attachments_in, digests_in, with_files
+from osprotocol._values.attachments import PayloadWithFiles, attachments_in, digests_in, with_files
 from osprotocol.engine import Engine
 from osprotocol.errors import AttachmentNotFoundError, ValueNotFoundError
 from osprotocol.protocol.request import Request
@@ -17,7 +17,7 @@ from osprotocol.protocol.request import Request
 
 def writes_files(command: c.Command) -> bool:
     """Return whether a command opens a request with attached files, and so makes a large commit."""
-    return isinstance(command, c.OpenRequest) and isinstance(command.payload, WithFiles)
+    return isinstance(command, c.OpenRequest) and isinstance(command.payload, PayloadWithFiles)
 
 
 async def read_file(engine: Engine, request: Request, digest: str) -> bytes:

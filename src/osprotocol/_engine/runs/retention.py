@@ -32,7 +32,7 @@ from osprotocol._store import message_scope
 from osprotocol._store.interface import Store
 from osprotocol._store.tallies import count_deleted
 from osprotocol._store.thread import DatabaseThread
-from osprotocol._store.transaction import REPLY_KEPT_US, Transaction
+from osprotocol._store.transaction import REPLY_RETENTION_US, Transaction
 from osprotocol.engine import Acting, operating_system_user
 from osprotocol.errors import (
     DuplicateRequestError,
@@ -45,8 +45,8 @@ from osprotocol.protocol._pruning import KeptReason
 
 _DELETION_LOCK = "outlived runs"
 """The lock that every deletion takes. A deletion appends no event, so nothing else would make two of them conflict."""
-_TOUCHED_CHARACTERS = 32_768
-"""How much `touch` writes: about as much as a small run needs."""
+_WRITE_CHECK_CHARACTERS = 32_768
+"""How much `check_writable` writes: about as much as a small run needs."""
 _DELETE_QUERIES = (
     "delete_run",
     "delete_journal",
@@ -109,15 +109,15 @@ def _members_or_error(
 ) -> set[int] | Exception:
     """Return the keys of the runs that a request deletes, or the error that rejects it. Writes nothing."""
     try:
-        transaction.check_reply(request.actor)
+        transaction.check_reply_key(request.actor)
         family = read_family_to_delete(transaction, request.run.key, references)
         if (obstacle := find_obstacle(family, cutoff=None)) is not None:
             return _error_for(obstacle, request.run.id)
-        if transaction.is_dry:
+        if transaction.is_dry_run:
             # A dry run collects reads for one round trip. Add those that `_audit_deleted_decisions` will make.
             reapproval.decided_children(transaction, family.members)
     except OSProtocolError as error:
-        if isinstance(error, transaction.failures):
+        if isinstance(error, transaction.batch_errors):
             raise  # it fails the whole batch
         return error
     return family.members
@@ -167,7 +167,7 @@ def delete_expired_runs(transaction: Transaction, limit: int) -> None:
         plan = plan_deletion(read_families_to_prune(transaction, keys, cutoff=0), cutoff=0)
         _apply_prune(transaction, plan, None)
         deleted = plan.deleted
-    transaction.change_many("keep_longer", ((key, transaction.now) for key in keys if key not in deleted))
+    transaction.execute_many("keep_longer", ((key, transaction.now) for key in keys if key not in deleted))
 
 
 def _apply_prune(transaction: Transaction, plan: DeletionPlan, actor: Acting | None) -> None:
@@ -193,8 +193,8 @@ def _delete_runs(transaction: Transaction, deleted: set[int]) -> None:
 
     # These need the rows of the runs, so they come first.
     deleted_ticks.record(transaction, runs)
-    message_scope.detach(transaction, runs)
-    message_scope.erase(transaction, runs)
+    message_scope.store_successor_scopes(transaction, runs)
+    message_scope.erase_messages(transaction, runs)
     heir_by_id = plan_heirs(runs, read_remaining_relatives(transaction, runs))
     quotas = admission.Quotas(admission.rows_in(transaction))
     transaction.execute("forget_deleted_starts", transaction.now)
@@ -202,13 +202,13 @@ def _delete_runs(transaction: Transaction, deleted: set[int]) -> None:
 
     key_rows = [(key,) for key in keys]
     for query in _DELETE_QUERIES:
-        transaction.change_many(query, key_rows)
+        transaction.execute_many(query, key_rows)
     # A process of an earlier release may have ended the runs, and left their waits.
-    transaction.change_many("delete_step_waits", ((run.key,) for run in runs if run.format >= STEP_LIMITS))
-    transaction.change_many("move_starts", sorted(heir_by_id.items()))
+    transaction.execute_many("delete_step_waits", ((run.key,) for run in runs if run.format >= STEP_LIMITS))
+    transaction.execute_many("move_starts", sorted(heir_by_id.items()))
     for query in _ERASE_QUERIES:
-        transaction.change_many(query, sorted((run.id,) for run in runs))
-    transaction.release_holders(keys)
+        transaction.execute_many(query, sorted((run.id,) for run in runs))
+    transaction.release_values_of(keys)
     transaction.leave_tombstone(len(keys))
 
 
@@ -221,7 +221,7 @@ def _unlink_from_predecessor(deleted: set[int], transaction: Transaction, key: i
 
 def forget_expired(transaction: Transaction) -> None:
     """Delete the stored responses that have expired, and the abandoned deliveries of deleted runs."""
-    transaction.execute("forget_replies", transaction.now - REPLY_KEPT_US)
+    transaction.execute("forget_replies", transaction.now - REPLY_RETENTION_US)
     transaction.execute("forget_orphaned_deliveries")
 
 
@@ -241,7 +241,7 @@ async def reclaim_space(store: Store, thread: DatabaseThread) -> None:
     outcome: bool | Exception = True
     try:
         while outcome is True:
-            thread.do(shrink, outcomes.put_nowait)
+            thread.submit(shrink, outcomes.put_nowait)
             outcome = await outcomes.get()
     finally:
         await thread.close()
@@ -251,7 +251,7 @@ async def reclaim_space(store: Store, thread: DatabaseThread) -> None:
         raise outcome
 
 
-def touch(transaction: Transaction) -> None:
+def check_writable(transaction: Transaction) -> None:
     """Check that the store is writable: write as much as a small run needs, and then free most of that space."""
-    for value in ("." * _TOUCHED_CHARACTERS, str(transaction.now)):
+    for value in ("." * _WRITE_CHECK_CHARACTERS, str(transaction.now)):
         transaction.execute("put_setting", "touched", value)

@@ -18,18 +18,18 @@ from osprotocol._engine.runs.kept_records import (
     check_children,
     kept_for_fork,
     kept_for_retry,
-    last_kept,
+    last_event_to_copy,
     may_reject_retry,
 )
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._lifecycle.policy import with_starters, with_timeout_of
-from osprotocol._lifecycle.spending import continued
+from osprotocol._lifecycle.spending import policy_for_successor
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.compat.old_journals import counts_generated_values
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
-from osprotocol._runtime.replay.records import Previous
+from osprotocol._runtime.replay.records import PreviousRun
 from osprotocol._store import decisions, message_scope
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Transaction
@@ -51,7 +51,7 @@ class NewRun(NamedTuple):
         after_step: the name or position of the last step that a fork keeps; None to keep no step.
         again: whether to retry a run that already has a successor.
         by: the name of the person who creates the run.
-        who: the user for whom a server acts; None outside a server.
+        actor: the user for whom a server acts; None outside a server.
     """
 
     id: str
@@ -59,7 +59,7 @@ class NewRun(NamedTuple):
     after_step: str | None
     again: bool
     by: str
-    who: Acting | None
+    actor: Acting | None
 
 
 class _Source(NamedTuple):
@@ -87,27 +87,27 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> RunState:
         AlreadyRetriedError: the source of a retry has a successor, and `NewRun.again` is not set.
         InvalidOptionError: `NewRun.after_step` is not one of the source's completed steps.
     """
-    transaction.check_reply(new.who)  # first, so that a repeated request gets its stored reply and no error
+    transaction.check_reply_key(new.actor)  # first, so that a repeated request gets its stored reply and no error
     # Read the earlier successor now, because the next call replaces it with the new run.
     earlier_successor = transaction.state(key).successor
-    source = _take_source(transaction, key, new)
+    source = _prepare_source(transaction, key, new)
     if source.repeats:
         rollbacks.avoid_undone_branches(transaction, source.kept, source.state)
     if earlier_successor:
         rollbacks.avoid_undone_branches(transaction, source.kept, last_successor(transaction.find, earlier_successor))
 
-    could_decide = reapproval.judge_for(transaction, new.by, new.who) if source.repeats else None
-    review = reapproval.Review(transaction, could_decide or reapproval.deny_all)
+    could_decide = reapproval.could_decide_as(transaction, new.by, new.actor) if source.repeats else None
+    review = reapproval.DecisionReview(transaction, could_decide or reapproval.deny_all)
     if source.repeats:
         review.drop_decisions(source.state, source.kept)
 
-    start = _start_after(transaction, source, new, review)
+    start = _start_command(transaction, source, new, review)
     transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}
-    transaction.audit(f"run.{new.kind}", new.who, source.state.id, detail, by=new.by, created_run=new.id)
+    transaction.audit(f"run.{new.kind}", new.actor, source.state.id, detail, by=new.by, created_run=new.id)
 
-    _hand_down(transaction, source, start.key, could_decide)
-    review.warn(start.key)
+    _copy_records_and_gates(transaction, source, start.key, could_decide)
+    review.log_warnings(start.key)
     return transaction.state(start.key)
 
 
@@ -120,18 +120,18 @@ def check(transaction: Transaction, key: int, new: NewRun) -> None:
     if new.kind == "fork":
         needs_journal = new.after_step is not None
     else:
-        is_short = state.length <= SHORT_JOURNAL_EVENTS
+        is_short = state.chapter_length <= SHORT_JOURNAL_EVENTS
         needs_journal = is_short or state.successor is not None or may_reject_retry(transaction, state)
     if not needs_journal:
-        _continue(transaction, key, new)
+        _check_and_set_successor(transaction, key, new)
         return
-    source = _take_source(transaction, key, new)
+    source = _prepare_source(transaction, key, new)
     if source.repeats:
-        review = reapproval.Review(transaction, reapproval.judge_for(transaction, new.by, new.who))
+        review = reapproval.DecisionReview(transaction, reapproval.could_decide_as(transaction, new.by, new.actor))
         review.drop_decisions(source.state, source.kept)
 
 
-def _continue(transaction: Transaction, key: int, new: NewRun) -> RunState:
+def _check_and_set_successor(transaction: Transaction, key: int, new: NewRun) -> RunState:
     """Record the new run as the successor of the run `key`, and return that run's state.
 
     This raises if the run's state or the sagas of its ancestors allow no retry or fork. It does not read the run's own
@@ -142,13 +142,13 @@ def _continue(transaction: Transaction, key: int, new: NewRun) -> RunState:
     return state
 
 
-def _take_source(transaction: Transaction, key: int, new: NewRun) -> _Source:
+def _prepare_source(transaction: Transaction, key: int, new: NewRun) -> _Source:
     """Check that a run can be retried or forked, record its successor, and return what the new run keeps."""
     was_continued = transaction.state(key).successor is not None
-    state = _continue(transaction, key, new)
+    state = _check_and_set_successor(transaction, key, new)
     if new.kind == "fork":
         events = transaction.journal(key)
-        last_event = last_kept(events, new.after_step)
+        last_event = last_event_to_copy(events, new.after_step)
         kept = kept_for_fork([event for event in events if event.number <= last_event])
         return _Source(state, events, last_event, kept, repeats=True)
     _check_family_has_ended(transaction, state)
@@ -167,13 +167,17 @@ def _check_family_has_ended(transaction: Transaction, state: RunState) -> None:
             raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
 
 
-def _start_after(transaction: Transaction, source: _Source, new: NewRun, review: reapproval.Review) -> c.Start:
+def _start_command(
+    transaction: Transaction, source: _Source, new: NewRun, review: reapproval.DecisionReview
+) -> c.Start:
     """Return the command that starts the new run, with the input and the options of its source."""
     state = source.state
     is_retry = new.kind == "retry"
     # In a run that has ended, `wake_at` is the time of a delayed start that never happened. A retry keeps that time.
     is_delayed = is_retry and state.wake_at is not None and state.wake_at > transaction.now
-    policy = continued(state.policy, state.policy if is_retry else "{}")  # only a retry counts what was spent
+    policy = policy_for_successor(
+        state.policy, state.policy if is_retry else "{}"
+    )  # only a retry counts what was spent
     return c.Start(
         key=transaction.next_run_key(),
         id=new.id,
@@ -192,7 +196,7 @@ def _start_after(transaction: Transaction, source: _Source, new: NewRun, review:
         limit_source=state.limit_source,
         head_start=state.head_start,
         trace_context=after(state.trace_context),
-        format=_format_after(transaction, state, review),
+        format=_successor_format(transaction, state, review),
         queue=state.queue,
         keep_us=state.keep_us,
         started_in=state.started_in or state.parent_id,
@@ -217,22 +221,24 @@ def _origin(transaction: Transaction, source: _Source, new: NewRun) -> str:
         **chapters.origin_fields(state, repeats=source.repeats),
         # The stored name of the flag that generated values derive from a counter, and not from positions.
         "countsDraws": counts_generated_values(history, state),
-        **_continued_keys(transaction, source),
+        **_origin_fields_for_keys(transaction, source),
     }
     return encode(origin)
 
 
-def _continued_keys(transaction: Transaction, source: _Source) -> dict[str, object]:
+def _origin_fields_for_keys(transaction: Transaction, source: _Source) -> dict[str, object]:
     """Return the origin fields that give the new run its source's idempotency keys and messages.
 
     A run that repeats work gets no such fields.
     """
     if source.repeats:
         return {}
-    return {"keys": source.state.root_of_keys, **message_scope.origin_fields(transaction, source.state)}
+    return {"keys": source.state.key_root_id, **message_scope.origin_fields(transaction, source.state)}
 
 
-def _hand_down(transaction: Transaction, source: _Source, key: int, could_decide: reapproval.Judge | None) -> None:
+def _copy_records_and_gates(
+    transaction: Transaction, source: _Source, key: int, could_decide: reapproval.CouldDecide | None
+) -> None:
     """Give the new run `key` the kept records of its source, and open the gates that it has to pass.
 
     A gate is an approval that was opened from outside the code. For `could_decide`, see `reapproval.copy_gates`.
@@ -241,7 +247,7 @@ def _hand_down(transaction: Transaction, source: _Source, key: int, could_decide
     reapproval.copy_gates(transaction, source.state, key, source.last_event, could_decide)
 
 
-def _format_after(transaction: Transaction, source: RunState, review: reapproval.Review) -> int:
+def _successor_format(transaction: Transaction, source: RunState, review: reapproval.DecisionReview) -> int:
     """Return the journal format for a retry or fork: that of its source, or a newer one.
 
     The newer format keeps the run from workers of 0.3.0, which would reuse a child run that has to ask again, or let a
@@ -258,7 +264,7 @@ def _set_successor(transaction: Transaction, key: int, new: NewRun) -> RunState:
         AlreadyRetriedError: the source already has a successor. The error names the newest run of that chain.
     """
     try:
-        return transaction.apply(key, c.Continue(new.kind, new.id, new.again)).state
+        return transaction.apply(key, c.RecordSuccessor(new.kind, new.id, new.again)).state
     except AlreadyRetriedError as error:
         newest = last_successor(transaction.find, error.successor)
         if newest is None:
@@ -266,7 +272,7 @@ def _set_successor(transaction: Transaction, key: int, new: NewRun) -> RunState:
         raise AlreadyRetriedError(error.run_id, newest.id) from None
 
 
-def retry_child(transaction: Transaction, start: c.Start, previous: Previous) -> RunState:
+def retry_child(transaction: Transaction, start: c.Start, previous: PreviousRun) -> RunState:
     """Start a child run that continues an earlier child run of the same call, and return the new child's state.
 
     A parent's retry or fork does this if the earlier child did not succeed, or has to ask for an approval again. No
@@ -280,7 +286,7 @@ def retry_child(transaction: Transaction, start: c.Start, previous: Previous) ->
     if earlier is None:
         raise InvalidTransitionError(previous.run_id, "retry", "deleted")
     events = transaction.journal(earlier.key)
-    review = reapproval.Review(transaction, reapproval.deny_all)
+    review = reapproval.DecisionReview(transaction, reapproval.deny_all)
     is_fork = previous.how == "fork" or (earlier.status is RunStatus.COMPLETED and review.has_decisions(earlier))
     kept = kept_for_fork(events) if is_fork else kept_for_retry(transaction, earlier, events)
     repeats = _repeats_child(transaction, start, previous, earlier)
@@ -288,19 +294,19 @@ def retry_child(transaction: Transaction, start: c.Start, previous: Previous) ->
     # A fork is not recorded as the successor, or it would stand in for the earlier child in the retries of that child's
     # parent.
     if not is_fork:
-        transaction.apply(earlier.key, c.Continue("retry", start.id, again=True))
+        transaction.apply(earlier.key, c.RecordSuccessor("retry", start.id, again=True))
     if repeats:
         review.drop_decisions(earlier, kept)
 
-    format = max(start.format, _format_after(transaction, earlier, review))
-    transaction.apply(None, _child_start_after(transaction, source, start, is_fork=is_fork)._replace(format=format))
+    format = max(start.format, _successor_format(transaction, earlier, review))
+    transaction.apply(None, _child_start_command(transaction, source, start, is_fork=is_fork)._replace(format=format))
 
-    _hand_down(transaction, source, start.key, reapproval.deny_all if repeats else None)
-    review.warn(start.key)
+    _copy_records_and_gates(transaction, source, start.key, reapproval.deny_all if repeats else None)
+    review.log_warnings(start.key)
     return transaction.state(start.key)
 
 
-def _repeats_child(transaction: Transaction, start: c.Start, previous: Previous, earlier: RunState) -> bool:
+def _repeats_child(transaction: Transaction, start: c.Start, previous: PreviousRun, earlier: RunState) -> bool:
     """Return whether the new child run may repeat the earlier child's work.
 
     It may if it was marked to be repeated, if the earlier child already has a successor, or if its parent repeats work.
@@ -313,7 +319,7 @@ def _repeats_child(transaction: Transaction, start: c.Start, previous: Previous,
     return previous.how != "retry" or earlier.successor is not None or has_copied_parent
 
 
-def _child_start_after(transaction: Transaction, source: _Source, start: c.Start, *, is_fork: bool) -> c.Start:
+def _child_start_command(transaction: Transaction, source: _Source, start: c.Start, *, is_fork: bool) -> c.Start:
     """Return a child's `start` with what it inherits from the earlier child: origin, seed, spending and timeout."""
     earlier, repeats = source.state, source.repeats
     origin = {
@@ -322,9 +328,9 @@ def _child_start_after(transaction: Transaction, source: _Source, start: c.Start
         "repeats": repeats,
         "countsDraws": counts_generated_values(source.kept, earlier),
         **chapters.origin_fields(earlier, repeats=repeats),
-        **_continued_keys(transaction, source),
+        **_origin_fields_for_keys(transaction, source),
     }
-    policy = continued(start.policy, "{}" if is_fork else earlier.policy)
+    policy = policy_for_successor(start.policy, "{}" if is_fork else earlier.policy)
     if start.has_declared_timeout and earlier.has_declared_timeout:
         # As in any retry, the earlier timeout stays, and a worker's code may only lengthen it.
         policy = with_timeout_of(policy, earlier.policy)

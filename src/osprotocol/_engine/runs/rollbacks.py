@@ -22,7 +22,7 @@ from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.replay.retry_plan import RetryPlan
 from osprotocol._runtime.replay.saga_blocks import block_of, is_in_rollback
-from osprotocol._runtime.stored.events import KEY, PATCH, RECEIPT_MARK
+from osprotocol._runtime.stored.events import IDEMPOTENCY_KEY_FIELD, PATCH, RECEIPT_MARK
 from osprotocol._runtime.stored.markers import DiscardedSaga, UndoneCall
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import last_successor
@@ -60,8 +60,8 @@ def _missing_undo(history: History) -> str | None:
     for block in history.saga_blocks().values():
         if block.is_open:
             return "has ended before a saga was rolled back"
-        if block.skipped:
-            return f"has skipped the undo {block.skipped[0]} of a saga"
+        if block.skipped_undos:
+            return f"has skipped the undo {block.skipped_undos[0]} of a saga"
         if block.has_skipped_wait:
             return "has rolled back a saga before all of its work had ended"
     return None
@@ -142,7 +142,7 @@ def _may_be_unrepeatable(call: Recorded, *, is_automatic: bool) -> bool:
     if call.begun is None:
         is_copied = call.code is None or call.last.started_at is None  # so its start event may be missing
         return is_copied
-    return call.begun.type == "request.opened" or _is_intent(call.begun)
+    return call.begun.type == "request.opened" or _is_at_most_once_start(call.begun)
 
 
 def _may_have_unrepeatable_step(transaction: Transaction, run_id: str) -> bool:
@@ -153,17 +153,17 @@ def _may_have_unrepeatable_step(transaction: Transaction, run_id: str) -> bool:
     family = _families_of(transaction, [run])
     if any(member.chapter > 1 for member in family):
         return True  # the records of its earlier chapters may be gone
-    return any(map(_is_intent, chain.from_iterable(transaction.journal(member.key) for member in family)))
+    return any(map(_is_at_most_once_start, chain.from_iterable(transaction.journal(member.key) for member in family)))
 
 
-def _is_intent(event: Event) -> bool:
+def _is_at_most_once_start(event: Event) -> bool:
     """Return whether an event is the record that an at-most-once step writes before it executes.
 
     A `ctx.start` and a transactional step also write ``step.started``, and do not count.
     """
     if event.type != "step.started" or (event.name or "").startswith(START_STEP):
         return False
-    return RECEIPT_MARK not in decode_or(event.value, dict, {}).get(KEY, "")
+    return RECEIPT_MARK not in decode_or(event.value, dict, {}).get(IDEMPOTENCY_KEY_FIELD, "")
 
 
 # ---------------------------------------------------------------- related runs
@@ -208,7 +208,7 @@ def avoid_undone_branches(transaction: Transaction, kept: History, other: RunSta
     if other is None or other.format < SAGAS:
         return
     history = read_journal(transaction.journal(other.key))
-    for position, marker in history.markers.of(DiscardedSaga):
+    for position, marker in history.markers.of_class(DiscardedSaga):
         kept.note_patch(position, marker.name)
     for position, block in history.saga_blocks().items():
         if block.completed is None and position not in kept.recorded:

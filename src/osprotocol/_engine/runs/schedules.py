@@ -27,12 +27,21 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import schedules
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.labels import RunLabels
-from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
-from osprotocol._lifecycle.schedules import DECLARED, LABEL, NEWER, TICK, Schedule, Tick, UnfinishedRun, tick_of
+from osprotocol._lifecycle.policy import encode_policy, parse_policy, with_starters
+from osprotocol._lifecycle.schedules import (
+    DECLARED,
+    NEWER,
+    SCHEDULE_LABEL,
+    TICK_LABEL,
+    Schedule,
+    Tick,
+    UnfinishedRun,
+    tick_of,
+)
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
 from osprotocol._lifecycle.ticks import check_rule, ticks_between
-from osprotocol._store.reader import Rows
-from osprotocol._store.restore import Period, hold_tick, restored_period
+from osprotocol._store.reader import RowsFunction
+from osprotocol._store.restore import RestorePeriod, hold_tick, restored_period
 from osprotocol._store.transaction import Transaction
 from osprotocol._tracing.error_log import ErrorLog, describe
 from osprotocol._values.json import encode
@@ -63,24 +72,24 @@ def start_due(
     _prefetch(
         transaction, [Tick(schedule.name, schedule.next_at) for schedule in stored if schedule.next_at is not None]
     )
-    staged_by_schedule = _staged(transaction)
+    staged_by_schedule = _staged_runs_by_schedule(transaction)
     period = restored_period(transaction)
     advanced = [
         _advance(transaction, starts, errors, schedule, staged_by_schedule.get(schedule.name, []), period)
         for schedule in stored
     ]
-    transaction.change_many("put_schedule", (new.row for old, new in zip(stored, advanced, strict=True) if new != old))
+    transaction.execute_many("put_schedule", (new.row for old, new in zip(stored, advanced, strict=True) if new != old))
     due_times = (next_at, *(schedule.next_at for schedule in advanced))
     return min((at for at in due_times if at is not None and at > transaction.now), default=None)
 
 
-def next_due(rows: Rows, now: int) -> int | None:
+def next_due(rows: RowsFunction, now: int) -> int | None:
     """Return the earliest due time, past or future, of the schedules that this process can start, or None."""
     due, later = _due_and_next(rows, now)
     return min((at for at, _ in due), default=later)
 
 
-def _due_and_next(rows: Rows, now: int) -> tuple[list[tuple[int, str]], int | None]:
+def _due_and_next(rows: RowsFunction, now: int) -> tuple[list[tuple[int, str]], int | None]:
     """Return the due schedules as sorted pairs of time and name, and the earliest future due time or None.
 
     Only the schedules of the workflows that this process knows count.
@@ -102,19 +111,19 @@ def _stored_names(workflows: Workflows) -> str:
 
 
 def _prefetch(transaction: Transaction, ticks: list[Tick]) -> None:
-    """Read in one batch what `_start` queries for each of these ticks."""
+    """Read in one batch what `_start_tick` queries for each of these ticks."""
     transaction.prefetch("load_run_by_id", ((tick.run_id,) for tick in ticks))
     transaction.prefetch("deleted_ticks_between", ((tick.schedule, tick.at, tick.at) for tick in ticks))
     transaction.prefetch("unfinished_scheduled_runs", ((tick.schedule,) for tick in ticks))
 
 
-def _staged(transaction: Transaction) -> dict[str, list[RunState]]:
+def _staged_runs_by_schedule(transaction: Transaction) -> dict[str, list[RunState]]:
     """Return the scheduled runs that the transaction has changed so far, by the name of their schedule.
 
     Queries do not show these changes yet. The other functions get one schedule's list as `staged`.
     """
     runs_by_schedule: dict[str, list[RunState]] = {}
-    for state in transaction.states():
+    for state in transaction.dirty_states():
         if (tick := tick_of(state.seed, state.labels)) is not None:
             runs_by_schedule.setdefault(tick.schedule, []).append(state)
     return runs_by_schedule
@@ -126,7 +135,7 @@ def _advance(
     errors: ErrorLog,
     schedule: Schedule,
     staged: list[RunState],
-    period: Period | None,
+    period: RestorePeriod | None,
 ) -> Schedule:
     """Start the run of a schedule's due tick, and return the schedule as it must be stored afterwards.
 
@@ -142,18 +151,18 @@ def _advance(
     if tick is None:
         return schedule
     try:
-        schedule = _start(transaction, starts, schedule._replace(error=None), tick, staged, period)
-    except transaction.failures:
+        schedule = _start_tick(transaction, starts, schedule._replace(error=None), tick, staged, period)
+    except transaction.batch_errors:
         raise
     except Exception as error:  # noqa: BLE001 - the user's code computes the key of a limit
-        transaction.drop()
+        transaction.drop_staged()
         errors.report(f"schedule {schedule.name} cannot start its run", error)
         return schedule._replace(missed=schedule.missed + 1, error=describe(error))
-    transaction.keep()
+    transaction.keep_staged()
     return schedule
 
 
-def _command(starts: StartCommands, schedule: Schedule, tick: int) -> c.Start:
+def _start_command(starts: StartCommands, schedule: Schedule, tick: int) -> c.Start:
     """Return the command that starts the run of a tick."""
     options = RunOptions.from_json(schedule.options)
     workflow = find_workflow(schedule.workflow)
@@ -165,25 +174,25 @@ def _command(starts: StartCommands, schedule: Schedule, tick: int) -> c.Start:
         start = start._replace(has_own_cleanup_timeout=True)
     if isinstance(expires := options.expires or workflow.options.expires, timedelta):
         start = start._replace(expires_at=tick + to_ms(expires) * US_PER_MS)
-    labels = RunLabels.parse(start.labels).with_user({LABEL: schedule.name, TICK: to_iso(tick)})
+    labels = RunLabels.parse(start.labels).with_user({SCHEDULE_LABEL: schedule.name, TICK_LABEL: to_iso(tick)})
     return start._replace(id=Tick(schedule.name, tick).run_id, labels=labels.format())
 
 
-def _start(
+def _start_tick(
     transaction: Transaction,
     starts: StartCommands,
     schedule: Schedule,
     tick: int,
     staged: list[RunState],
-    period: Period | None,
+    period: RestorePeriod | None,
 ) -> Schedule:
     """Start the run of a tick, and return the updated schedule.
 
     No run starts if the tick has already had one, or if the overlap rule skips the tick.
     """
-    start = _command(starts, schedule, tick)
+    start = _start_command(starts, schedule, tick)
     if not _had_run(transaction, Tick(schedule.name, tick), staged):
-        overlapped = _overlapped(transaction, schedule, staged)
+        overlapped = _overlapped_runs(transaction, schedule, staged)
         if overlapped and schedule.overlap == "skip":
             run_id, in_a_row = overlapped[0].id, schedule.skipped_in_a_row + 1
             return schedule._replace(skipped=schedule.skipped + 1, skipped_for=run_id, skipped_in_a_row=in_a_row)
@@ -194,7 +203,7 @@ def _start(
     return schedule._replace(run=start.id, skipped_in_a_row=0)
 
 
-def _overlapped(transaction: Transaction, schedule: Schedule, staged: list[RunState]) -> list[UnfinishedRun]:
+def _overlapped_runs(transaction: Transaction, schedule: Schedule, staged: list[RunState]) -> list[UnfinishedRun]:
     """Return the unfinished runs to which a schedule's overlap rule applies, including this transaction's changes."""
     keys = {state.key for state in staged}
     stored = map(UnfinishedRun._make, transaction.rows("unfinished_scheduled_runs", schedule.name))
@@ -259,7 +268,7 @@ def _stored_options(options: RunOptions) -> str:
 
 def put(transaction: Transaction, new: Schedule, by: str, who: Acting | None) -> Schedule:
     """Create a schedule or replace the schedule of that name, and return it as it is stored."""
-    transaction.check_reply(who)
+    transaction.check_reply_key(who)
     transaction.lock(f"schedule {new.name}")
     rows = transaction.rows("find_schedule", new.name)
     new = new._replace(set_by=by if who is None else who.person)
@@ -277,7 +286,7 @@ def change(transaction: Transaction, name: str, action: str, by: str, who: Actin
     Raises:
         ScheduleNotFoundError: there is no schedule of that name.
     """
-    transaction.check_reply(who)
+    transaction.check_reply_key(who)
     transaction.lock(f"schedule {name}")
     schedule = _find(transaction, name)
     if action == "delete":
@@ -311,7 +320,7 @@ def backfill(
         ScheduleNotFoundError: there is no schedule of that name.
         LimitExceededError: the period has too many ticks.
     """
-    transaction.check_reply(who)
+    transaction.check_reply_key(who)
     transaction.lock(f"schedule {name}")
     schedule, end = _find(transaction, name), min(end, to_datetime(transaction.now))
     ticks = list(islice(ticks_between(schedule.timing, start, end), limits.BACKFILLED_RUNS + 1)) if start <= end else []
@@ -321,17 +330,17 @@ def backfill(
     transaction.audit("schedule.backfill", who, None, {"schedule": name, "runs": len(ticks)}, by=by)
     starter = by if who is None else who.person
     deleted = deleted_ticks.find_deleted(transaction, name, ticks)
-    ids, staged, period = [], _staged(transaction).get(name, []), restored_period(transaction)
+    ids, staged, period = [], _staged_runs_by_schedule(transaction).get(name, []), restored_period(transaction)
     transaction.prefetch("load_run_by_id", ((Tick(name, tick).run_id,) for tick in ticks))
-    if transaction.is_dry:
+    if transaction.is_dry_run:
         return []  # a dry run only collects reads, and the rest calls the user's code
     for tick in ticks:
-        command = _command(starts, schedule, tick)
+        command = _start_command(starts, schedule, tick)
         if not _exists(transaction, command.id, staged):
             if tick in deleted:
                 continue
             command = command._replace(policy=with_starters(command.policy, (starter,)), expires_at=None)
-            key = transaction.apply(None, _queued(schedule, command)).state.key
+            key = transaction.apply(None, _with_backfill_limit(schedule, command)).state.key
             # Only a tick after the backup was made can have had a run that the restored database lacks.
             hold_tick(transaction, key, tick, period if period and tick > period["at"] else None)
         ids.append(command.id)
@@ -340,14 +349,14 @@ def backfill(
     return ids
 
 
-def _queued(schedule: Schedule, start: c.Start) -> c.Start:
+def _with_backfill_limit(schedule: Schedule, start: c.Start) -> c.Start:
     """Return a backfilled start under ``Limit(1)``, so that the runs of a backfill execute one at a time.
 
     The start is unchanged if the schedule allows overlap, or the run already has a limit.
     """
     if schedule.overlap == "allow" or start.line is not None:
         return start
-    policy = text_of(parse_policy(start.policy)._replace(runs=1))
+    policy = encode_policy(parse_policy(start.policy)._replace(runs=1))
     return start._replace(line=encode([f"backfill of {schedule.name}", None]), policy=policy, limit_source=OWN_LIMIT)
 
 
@@ -358,21 +367,21 @@ def trigger(transaction: Transaction, starts: StartCommands, name: str, by: str,
         ScheduleNotFoundError: there is no schedule of that name.
         InvalidTransitionError: the overlap rule is ``skip``, and a run of the schedule has not ended.
     """
-    transaction.check_reply(who)
+    transaction.check_reply_key(who)
     transaction.lock(f"schedule {name}")
-    transaction.expect("unfinished_scheduled_runs", name)
-    schedule, staged = _find(transaction, name), _staged(transaction).get(name, [])
+    transaction.expect_read("unfinished_scheduled_runs", name)
+    schedule, staged = _find(transaction, name), _staged_runs_by_schedule(transaction).get(name, [])
     candidates = schedules.ticks_for_trigger(schedule, transaction.now)
     tick = next(tick for tick in candidates if not _had_run(transaction, tick, staged))
-    overlapped = _overlapped(transaction, schedule, staged)
+    overlapped = _overlapped_runs(transaction, schedule, staged)
     if overlapped and schedule.overlap == "skip":
         run = transaction.state(overlapped[0].key)
         advice = "this run of it has not ended, and its runs may not overlap; wait for the run, or cancel it"
         raise InvalidTransitionError(run.id, f"trigger schedule {name}", run.status.value, advice)
-    if transaction.is_dry:
+    if transaction.is_dry_run:
         return tick.run_id  # a dry run only collects reads, and the rest calls the user's code
     # Build the start first. It can raise, and an error would not take back the cancels.
-    start = _command(starts, schedule, tick.at)
+    start = _start_command(starts, schedule, tick.at)
     _cancel(transaction, schedule, overlapped)
     transaction.audit("schedule.trigger", who, start.id, {"schedule": name}, by=by)
     starter = by if who is None else who.person

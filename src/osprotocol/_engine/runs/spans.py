@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 _FLUSH_S = 2.0
 """How long `RunSpans.flush` waits. It is less than `CLEANUP_S`, so that an unresponsive collector leaves time for the
 rest of a shutdown."""
-_ENDINGS = ("run.completed", "run.failed", "run.cancelled")
+_FINAL_EVENT_TYPES = ("run.completed", "run.failed", "run.cancelled")
 
 
 class RunSpans:
@@ -41,11 +41,11 @@ class RunSpans:
     def __init__(self, clock: Clock, errors: ErrorLog) -> None:
         self._clock = clock
         self._errors = errors
-        self._starts: dict[str | None, Span] = {}
+        self._start_span_by_context: dict[str | None, Span] = {}
         """The start spans that were begun for this commit, by their trace context."""
-        self._earlier_chapters: dict[int, str | None] = {}
+        self._earlier_context_by_key: dict[int, str | None] = {}
         """For the key of each run that begins a new chapter, the trace context of the chapter that ends."""
-        self._requests: dict[tuple[int, int], RequestState] = {}
+        self._request_by_event: dict[tuple[int, int], RequestState] = {}
         """The requests whose answers reach the code in this commit, by the run's key and the event's number."""
 
     def before_commit(self, transaction: Transaction) -> None:
@@ -56,7 +56,7 @@ class RunSpans:
         tracer = current_tracer()
         if tracer is None:
             return
-        for run in transaction.altered:
+        for run in transaction.dirty_runs:
             if not run.events or (run.before is not None and run.before.is_final):
                 continue
             if not has_begun(run.state.trace_context):
@@ -65,7 +65,7 @@ class RunSpans:
             for event in () if run.is_new else run.events:
                 if event.type == "request.completed":
                     for row in transaction.rows("request_at", run.state.key, event.position):
-                        self._requests[run.state.key, event.number] = RequestState._make(row)
+                        self._request_by_event[run.state.key, event.number] = RequestState._make(row)
 
     def _begin(self, tracer: Tracer, run: DirtyRun, now: int) -> None:
         """Begin the start span of a run or of its new chapter, and put the span's context into the run's row."""
@@ -79,11 +79,11 @@ class RunSpans:
         # A retry or fork that begins in a copied chapter has `chapter` 2, which is not a continuation of its own.
         if not run.is_new and state.chapter > (1 if state.origin is None else 2):
             verb = "continue"
-            self._earlier_chapters[state.key] = None if run.before is None else run.before.trace_context
+            self._earlier_context_by_key[state.key] = None if run.before is None else run.before.trace_context
         span = tracer.start_run(f"{verb} {state.workflow}", state.trace_context, now, attributes)
         if span is not None and span.context is not None:
-            self._starts[span.context] = span
-            run.state, run.is_rewritten = state.but(trace_context=span.context), True
+            self._start_span_by_context[span.context] = span
+            run.state, run.has_changed_row = state.replace(trace_context=span.context), True
 
     def on_commit(self, changes: dict[int, Change]) -> None:
         """Export the spans of what this process has committed."""
@@ -93,32 +93,32 @@ class RunSpans:
         for state, events in changes.values():
             with self._errors.guard(f"cannot trace workflow {state.workflow!r}"):
                 self._export(tracer, state, events)
-        self._starts.clear()
-        self._earlier_chapters.clear()
-        self._requests.clear()
+        self._start_span_by_context.clear()
+        self._earlier_context_by_key.clear()
+        self._request_by_event.clear()
 
     def _export(self, tracer: Tracer, state: RunState, events: list[Event]) -> None:
         """Export a run's start span if this commit began it, and a span for each end of a wait or the run."""
-        start = self._starts.get(state.trace_context)
+        start = self._start_span_by_context.get(state.trace_context)
         if start is not None:
             start.end(self._clock.now())
         is_new = state.event == len(events)  # the waits in a new run are copies, made by a retry or fork
         # The events before the start of a new chapter belong to the trace of the earlier chapter.
         is_continued = not is_new and any(event.type == CONTINUED for event in events)
-        parent = self._earlier_chapters.get(state.key) if is_continued else state.trace_context
+        parent = self._earlier_context_by_key.get(state.key) if is_continued else state.trace_context
         for event in events:
             if event.type == CONTINUED:
                 parent = state.trace_context
-            elif parent is not None and has_begun(parent) and (event.type in _ENDINGS or not is_new):
-                self._mark(tracer, parent, state, event)
+            elif parent is not None and has_begun(parent) and (event.type in _FINAL_EVENT_TYPES or not is_new):
+                self._export_instant_span(tracer, parent, state, event)
 
-    def _mark(self, tracer: Tracer, parent: str, state: RunState, event: Event) -> None:
+    def _export_instant_span(self, tracer: Tracer, parent: str, state: RunState, event: Event) -> None:
         """Export a span without duration under `parent` if the event ends a wait or the run.
 
         The time that has passed is in the attribute ``osp.elapsed_s``.
         """
         attributes, error_type = attributes_of(state), None
-        if event.type in _ENDINGS:
+        if event.type in _FINAL_EVENT_TYPES:
             name, elapsed_us = f"end {state.workflow}", event.at - state.created_at
             attributes["osp.outcome"] = state.status.value
             if event.type == "run.failed":
@@ -144,7 +144,7 @@ class RunSpans:
         if event.type == "request.closed" and event.position is None:
             request_id = decode(event.value)["requestId"]
             return next((request for request in state.requests if request.id == request_id), None)
-        return self._requests.get((state.key, event.number))
+        return self._request_by_event.get((state.key, event.number))
 
     async def flush(self) -> None:
         """Export the buffered spans, because the process may end without running its `atexit` functions."""

@@ -2,8 +2,8 @@
 
 `StartCommands.build` merges the options of the start with those that the workflow declares. It may call the user's
 code, such as a limit's key function, and does not read the store. `accept` then stores the run in a commit of the
-engine, `accept_within` in the application's own transaction, and `start_child` as a child run. A start may return an
-existing run instead, if it has that run's idempotency key, or *joins* the run because its limit has
+engine, `accept_in_caller_transaction` in the application's own transaction, and `start_child` as a child run. A start
+may return an existing run instead, if it has that run's idempotency key, or *joins* the run because its limit has
 ``when_full="join"``.
 
 A run's *starters* are the people on whose behalf it runs, whom a four-eyes rule excludes from approving it. `data` is
@@ -34,9 +34,9 @@ from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.labels import NO_LABELS, RunLabels
 from osprotocol._lifecycle.policy import parse_policy, policy_text, with_starters
 from osprotocol._lifecycle.state import DELETE_EVERY_US, OWN_LIMIT, Event, RunState
-from osprotocol._runtime.replay.records import Previous
+from osprotocol._runtime.replay.records import PreviousRun
 from osprotocol._store.interface import Store
-from osprotocol._store.reader import Rows, input_in, read_input
+from osprotocol._store.reader import RowsFunction, input_in, read_input
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.rows import RUN_KEY, run_of_row
 from osprotocol._store.transaction import Transaction
@@ -44,7 +44,7 @@ from osprotocol._store.writer import Writer
 from osprotocol._tracing.contexts import given_context, under
 from osprotocol._tracing.provider import API, caller_context
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import LARGE_BYTES, expanded, placeholder_for
+from osprotocol._values.large import LARGE_BYTES, expand_placeholder, placeholder_for
 from osprotocol.engine import Acting, inherited_starters
 from osprotocol.errors import IdempotencyConflictError, InvalidValueError
 from osprotocol.protocol.limit import Limit
@@ -116,7 +116,7 @@ class StartCommands:
         """Return the start with the options that most runs lack: callbacks, a limit, an expiry and ``keep``."""
         declared = workflow.options
         if options.retry or options.cancel or declared.cancel:
-            start = _with_functions(start, options, declared)
+            start = _with_deciding_callbacks(start, options, declared)
         cancel = options.cancel or declared.cancel
         # The stored policy cannot show that a cleanup timeout which equals the default was set explicitly.
         if cancel is not None and cancel._has_own_ten_seconds:
@@ -196,21 +196,21 @@ def _with_limit(
     """
     queue = admission.queue_of(workflow, data, limit)
     if is_declared:
-        return start._replace(line=queue, limit_source=admission.source_of(workflow, limit))
+        return start._replace(line=queue, limit_source=admission.limit_source_of(workflow, limit))
     former_queue = unsorted_sets.former_queue(queue, workflow, data, limit)
     return start._replace(line=queue, limit_source=OWN_LIMIT, former_line=former_queue)
 
 
-def _with_functions(start: c.Start, options: RunOptions, declared: RunOptions) -> c.Start:
+def _with_deciding_callbacks(start: c.Start, options: RunOptions, declared: RunOptions) -> c.Start:
     """Return the start with what other processes must know about ``before_cancel`` and ``should_retry``.
 
     The functions themselves cannot be stored.
     """
     has_before_cancel = any(cancel and cancel.before_cancel for cancel in (options.cancel, declared.cancel))
-    return start._replace(judged=has_before_cancel, start_functions=_deciding_functions(options, declared))
+    return start._replace(judged=has_before_cancel, start_functions=_deciding_callback_names(options, declared))
 
 
-def _deciding_functions(options: RunOptions, declared: RunOptions) -> str | None:
+def _deciding_callback_names(options: RunOptions, declared: RunOptions) -> str | None:
     """Return a JSON list of the deciding callbacks that only the start has passed; None if there are none.
 
     These are ``should_retry`` and ``before_cancel``, if they differ from the workflow's. Other workers do not have
@@ -225,14 +225,14 @@ def _deciding_functions(options: RunOptions, declared: RunOptions) -> str | None
 
 
 def start_child(
-    transaction: Transaction, start: c.Start, parent: RunState, position: str, previous: Previous | None
+    transaction: Transaction, start: c.Start, parent: RunState, position: str, previous: PreviousRun | None
 ) -> RunState:
     """Start a child run at a position in the code of `parent`, and return the child's state.
 
     If `previous` is given, the child continues that earlier child run as a retry or fork.
     """
     starters = (*parse_policy(start.policy).starters, *parse_policy(parent.policy).starters)
-    start = inheriting(start, parent.labels)._replace(
+    start = with_inherited_labels(start, parent.labels)._replace(
         key=transaction.next_run_key(),
         parent=parent.key,
         parent_id=parent.id,
@@ -240,7 +240,7 @@ def start_child(
         depth=parent.depth + 1,
         has_timed_ancestor=is_timed(parent) or None,
         keep_us=None,  # a child is deleted with its parent, whose replay or retry may need it
-        policy=with_starters(spending.below(start.policy, parent.policy), starters),
+        policy=with_starters(spending.policy_for_child(start.policy, parent.policy), starters),
         line=admission.queue_of_child(
             transaction, unsorted_sets.with_queue_in_use(transaction, start).line, parent.key
         ),
@@ -248,7 +248,7 @@ def start_child(
     return transaction.apply(None, start).state if previous is None else retry_child(transaction, start, previous)
 
 
-def inheriting(start: c.Start, stored_labels: str) -> c.Start:
+def with_inherited_labels(start: c.Start, stored_labels: str) -> c.Start:
     """Return a start with the labels that another run passes on. The start's own values take precedence.
 
     `stored_labels` is that run's `RunState.labels`.
@@ -337,7 +337,7 @@ def _existing_run(
     existing = _find_by_key(transaction, start, may_join=when_full == "join")
     if existing is not None:
         unstored = (
-            dirty.events[0] for dirty in transaction.altered if dirty.is_new and dirty.state.key == existing.key
+            dirty.events[0] for dirty in transaction.dirty_runs if dirty.is_new and dirty.state.key == existing.key
         )
         _check_same_input(admission.rows_in(transaction), workflow, start, existing, unstored)
         return existing
@@ -354,17 +354,17 @@ def _find_by_key(transaction: Transaction, start: c.Start, *, may_join: bool) ->
         return None
     keyed = start.workflow, start.idempotency_key
     if not may_join or start.line is None:
-        return transaction.find_keyed(*keyed)
+        return transaction.find_by_idempotency_key(*keyed)
     # Lock before reading, or another process could join a run with this key meanwhile.
     admission.lock(transaction, start.line)
-    existing = transaction.find_keyed(*keyed)
+    existing = transaction.find_by_idempotency_key(*keyed)
     # Only the key is read here, because the joined run may be part of this commit, and so not be stored yet.
     joined = [] if existing else transaction.keys("find_joined_key", *keyed)
     return transaction.state_if_any(joined[0]) if joined else existing
 
 
 def _check_same_input(
-    rows: Rows, workflow: Workflow[..., Any], start: c.Start, existing: RunState, unstored: Iterable[Event] = ()
+    rows: RowsFunction, workflow: Workflow[..., Any], start: c.Start, existing: RunState, unstored: Iterable[Event] = ()
 ) -> None:
     """Reject a start whose idempotency key was used before with another input.
 
@@ -383,7 +383,7 @@ def _check_same_input(
     # If the earlier start joined a run with another input, only its digest is stored, and there is nothing to decode.
     if digest == existing.input_digest:
         earlier_input = next((input_in(rows, event) for event in unstored), None) or read_input(rows, existing.key)
-    new_input, problem = expanded(start.input or ""), ""
+    new_input, problem = expand_placeholder(start.input or ""), ""
     try:
         data = new_input if isinstance(new_input, bytes) else new_input.encode()
         for candidate in filter(None, (data, start.former_input)):
@@ -396,7 +396,7 @@ def _check_same_input(
     raise IdempotencyConflictError(existing.id, start.workflow, start.idempotency_key or "", problem)
 
 
-async def accept_within(
+async def accept_in_caller_transaction(
     store: Store,
     readers: ReaderPool,
     writer: Writer,
@@ -418,7 +418,7 @@ async def accept_within(
         state = run_of_row(rows[0])
     else:
         when_full = _when_full_of(workflow, options)
-        state, is_new = await _store_within(store, readers, start, options.connection, when_full, now)
+        state, is_new = await _store_in_caller_transaction(store, readers, start, options.connection, when_full, now)
         if is_new:
             return state
     # Wait until the existing run is replicated. The caller's transaction may write nothing, and its commit then waits
@@ -434,7 +434,7 @@ async def accept_within(
     return state
 
 
-async def _store_within(
+async def _store_in_caller_transaction(
     store: Store, readers: ReaderPool, start: c.Start, connection: Any, when_full: str, now: int
 ) -> tuple[RunState, bool]:
     """Store a run in the caller's transaction, or find the run to use. Return the state, and whether the run is new.

@@ -20,12 +20,12 @@ class StepWait(NamedTuple):
     """The tries of one step of a run that wait in the same queue.
 
     Attributes:
-        line: the name of the queue.
+        queue_name: the name of the queue.
         step: the name of the step.
         since: when the oldest of these tries began to wait.
     """
 
-    line: str
+    queue_name: str
     step: str
     since: int
 
@@ -68,7 +68,7 @@ def step_waits_of(reader: Reader, run: RunState) -> list[StepWait]:
     if run.format < STEP_LIMITS or run.is_final:
         return []
     waits = map(StepWait._make, reader.rows_for_display("step_waits_by_line", (run.key,)))
-    return sorted(waits, key=lambda wait: (wait.since, wait.line, wait.step))
+    return sorted(waits, key=lambda wait: (wait.since, wait.queue_name, wait.step))
 
 
 def limit_state(reader: Reader, queue_name: str) -> LimitState | None:

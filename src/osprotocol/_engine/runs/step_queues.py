@@ -16,38 +16,38 @@ from typing import NamedTuple
 
 from osprotocol._engine.runs import admission
 from osprotocol._engine.runs.step_queue import StepQueue
-from osprotocol._engine.runs.step_writes import StepWrites
+from osprotocol._engine.runs.step_writes import StepWriteBuffer
 from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle.formats import STEP_LIMITS
-from osprotocol._lifecycle.holds import hold_on
+from osprotocol._lifecycle.holds import hold_reason_of
 from osprotocol._lifecycle.state import RunState
-from osprotocol._lifecycle.step_limits import Declaration, SlotKey, StepSlot
+from osprotocol._lifecycle.step_limits import DeclaredLimit, SlotKey, StepSlot
 from osprotocol._store.transaction import Transaction
 from osprotocol.errors import FencedError
 
-_QUEUES_AT_ONCE = 100
+_MAX_QUEUES_PER_COMMIT = 100
 """How many queues one commit handles for timers, or checks after a deploy."""
-_PROBES_PER_LOST_LIMIT = 16
+_WAKEUPS_PER_LOST_LIMIT = 16
 """How many further tries are woken for each step that a deploy has taken out of a queue. Those may wake more in turn,
 so a long queue is empty after a few commits."""
 
 
-class _Opened(NamedTuple):
+class _OpenQueues(NamedTuple):
     """The queues that a transaction has opened, and their buffered writes. It is kept in `Transaction.step_queues`."""
 
-    queue_by_line: dict[str, StepQueue]
-    writes: StepWrites
+    queue_by_name: dict[str, StepQueue]
+    writes: StepWriteBuffer
 
 
-def _opened(transaction: Transaction) -> _Opened:
-    if not isinstance(transaction.step_queues, _Opened):
-        transaction.step_queues = _Opened({}, StepWrites(transaction))
+def _open_queues_of(transaction: Transaction) -> _OpenQueues:
+    if not isinstance(transaction.step_queues, _OpenQueues):
+        transaction.step_queues = _OpenQueues({}, StepWriteBuffer(transaction))
     return transaction.step_queues
 
 
 def _open(transaction: Transaction, queue_name: str) -> StepQueue:
     """Return a queue, which is locked and loaded on its first use in the transaction."""
-    queue_by_name, writes = _opened(transaction)
+    queue_by_name, writes = _open_queues_of(transaction)
     if queue_name not in queue_by_name:
         admission.lock(transaction, queue_name)
         queue_by_name[queue_name] = StepQueue(transaction, writes, queue_name)
@@ -62,7 +62,7 @@ def _open_all(transaction: Transaction, queue_names: Iterable[str]) -> list[Step
 # ------------------------------------------------------------------------ for one try
 
 
-def ask(transaction: Transaction, slot: StepSlot) -> bool:
+def try_acquire(transaction: Transaction, slot: StepSlot) -> bool:
     """Give a try its slot, or put it in the queue. Return whether the try may begin.
 
     Raises:
@@ -71,23 +71,23 @@ def ask(transaction: Transaction, slot: StepSlot) -> bool:
     run, call = transaction.state(slot.run), slot.call
     if not run.is_owned(slot.epoch):
         raise FencedError(run.id)
-    transaction.expect("find_step_slot", *slot.key)
-    transaction.expect("find_step_wait", run.key, call.position)
-    queue, writes = _open(transaction, call.line), _opened(transaction).writes
+    transaction.expect_read("find_step_slot", *slot.key)
+    transaction.expect_read("find_step_wait", run.key, call.position)
+    queue, writes = _open(transaction, call.queue), _open_queues_of(transaction).writes
     if writes.has_slot(slot.key):
         return True  # this commit is repeated, because its acknowledgement was lost
     wait = writes.find_wait(run.key, call.position)
-    if wait is not None and wait.line != call.line:
+    if wait is not None and wait.queue_name != call.queue:
         # The try waits in another queue, because a deploy has changed the limit's name or key.
         leave(transaction, run.key, run.epoch, call.position, has_lost_limit=True)
         wait = None
-    return queue.ask(run, slot, wait)
+    return queue.try_acquire(run, slot, wait)
 
 
 def release(transaction: Transaction, slot: StepSlot, pause_ms: int) -> None:
     """Free a slot. If `pause_ms` is not 0, also let no try in its queue begin for that long."""
-    transaction.expect("find_step_slot", *slot.key)
-    queue = _open(transaction, slot.call.line)
+    transaction.expect_read("find_step_slot", *slot.key)
+    queue = _open(transaction, slot.call.queue)
     queue.free_slot(slot.key)
     if pause_ms:
         queue.pause(slot.call, transaction.now + pause_ms * US_PER_MS)
@@ -100,8 +100,8 @@ def _queue_of_wait(transaction: Transaction, run: int, epoch: int, position: str
     """
     if not transaction.state(run).is_owned(epoch):
         return None
-    wait = _opened(transaction).writes.find_wait(run, position)
-    return None if wait is None else _open(transaction, wait.line)
+    wait = _open_queues_of(transaction).writes.find_wait(run, position)
+    return None if wait is None else _open(transaction, wait.queue_name)
 
 
 def leave(transaction: Transaction, run: int, epoch: int, position: str, *, has_lost_limit: bool) -> None:
@@ -113,10 +113,10 @@ def leave(transaction: Transaction, run: int, epoch: int, position: str, *, has_
     if (queue := _queue_of_wait(transaction, run, epoch, position)) is not None:
         queue.remove(run, position)
         if has_lost_limit:
-            queue.probe(_PROBES_PER_LOST_LIMIT)
+            queue.force_wakeups(_WAKEUPS_PER_LOST_LIMIT)
 
 
-def step_aside(transaction: Transaction, run: int, epoch: int, position: str) -> None:
+def release_reservation(transaction: Transaction, run: int, epoch: int, position: str) -> None:
     """Release the room that is reserved for a woken step which cannot use it now, so that the next try gets it."""
     if (queue := _queue_of_wait(transaction, run, epoch, position)) is not None:
         queue.end_reservation(run, position)
@@ -127,7 +127,7 @@ def step_aside(transaction: Transaction, run: int, epoch: int, position: str) ->
 
 def free_slots_of(transaction: Transaction, worker: int, *, but: Container[SlotKey] = ()) -> None:
     """Free all slots that a worker holds, except those in `but`."""
-    _opened(transaction).writes.flush()
+    _open_queues_of(transaction).writes.flush()
     rows = transaction.rows("step_slots_of_worker", worker)
     queue_name_by_slot = {slot: queue_name for *key, queue_name in rows if (slot := SlotKey._make(key)) not in but}
     _open_all(transaction, queue_name_by_slot.values())
@@ -135,19 +135,19 @@ def free_slots_of(transaction: Transaction, worker: int, *, but: Container[SlotK
         _open(transaction, queue_name).free_slot(slot)
 
 
-def restate_slots(transaction: Transaction, worker: int, held: Collection[StepSlot]) -> None:
+def rewrite_slots(transaction: Transaction, worker: int, held: Collection[StepSlot]) -> None:
     """Store that a worker holds these slots, whether or not the store has them and the limits have room.
 
     A worker does this after it has registered again, or after a failover has lost commits.
     """
-    _open_all(transaction, (slot.call.line for slot in held))
+    _open_all(transaction, (slot.call.queue for slot in held))
     for slot in held:
-        queue = _open(transaction, slot.call.line)
+        queue = _open(transaction, slot.call.queue)
         queue.free_slot(slot.key)
         queue.add_slot(slot, worker)
 
 
-def probe_undeclared(transaction: Transaction, declared: Container[Declaration], after: str) -> str | None:
+def wake_if_limit_changed(transaction: Transaction, declared: Container[DeclaredLimit], after: str) -> str | None:
     """Wake the first try of each queue whose limit a deploy may have changed, for one batch of queues.
 
     A waiting try learns of a changed limit only when its code runs again, which a full queue could delay indefinitely.
@@ -160,12 +160,12 @@ def probe_undeclared(transaction: Transaction, declared: Container[Declaration],
     Returns:
         The value of `after` for the next batch; None if this batch was the last.
     """
-    queue_names = [queue_name for (queue_name,) in transaction.rows("step_limits_after", after, _QUEUES_AT_ONCE)]
+    queue_names = [queue_name for (queue_name,) in transaction.rows("step_limits_after", after, _MAX_QUEUES_PER_COMMIT)]
     for queue in _open_all(transaction, queue_names):
         first = queue.first_declaration()
         if first is not None and first not in declared:
-            queue.probe()
-    return queue_names[-1] if len(queue_names) == _QUEUES_AT_ONCE else None
+            queue.force_wakeups()
+    return queue_names[-1] if len(queue_names) == _MAX_QUEUES_PER_COMMIT else None
 
 
 def open_due(transaction: Transaction, first_at: int) -> int | None:
@@ -176,8 +176,8 @@ def open_due(transaction: Transaction, first_at: int) -> int | None:
     """
     if first_at > transaction.now:
         return first_at
-    rows = transaction.rows("due_step_limits", _QUEUES_AT_ONCE + 1)
-    due = [queue_name for queue_name, due_at in rows[:_QUEUES_AT_ONCE] if due_at <= transaction.now]
+    rows = transaction.rows("due_step_limits", _MAX_QUEUES_PER_COMMIT + 1)
+    due = [queue_name for queue_name, due_at in rows[:_MAX_QUEUES_PER_COMMIT] if due_at <= transaction.now]
     _open_all(transaction, due)
     return next((due_at for _, due_at in rows[len(due) :]), None)
 
@@ -191,8 +191,8 @@ def fill_all(transaction: Transaction) -> None:
     The engine calls this at the end of a commit. It sets `Transaction.step_limit_due_at` to the earliest new timer.
     """
     if transaction.may_affect_step_waits:
-        _make_way(transaction)
-    queue_by_name, writes = _opened(transaction)
+        _withdraw_stopped_runs(transaction)
+    queue_by_name, writes = _open_queues_of(transaction)
     queues = queue_by_name.values()
     writes.flush()
     heads = transaction.prefetch("next_step_waits", filter(None, (queue.first_search for queue in queues)))
@@ -204,10 +204,10 @@ def fill_all(transaction: Transaction) -> None:
     transaction.step_limit_due_at = min((at for at in timers if at is not None), default=None)
 
 
-def _make_way(transaction: Transaction) -> None:
+def _withdraw_stopped_runs(transaction: Transaction) -> None:
     """Remove the tries of the attempts that this commit ends, and the reservations of the runs that it holds."""
     ended, held = _stopped_runs(transaction)
-    _opened(transaction).writes.flush()
+    _open_queues_of(transaction).writes.flush()
     keys = sorted(ended | held)
     transaction.prefetch("step_waits_of_run", ((key,) for key in keys))
     waits = [
@@ -229,13 +229,13 @@ def _stopped_runs(transaction: Transaction) -> tuple[set[int], set[int]]:
     A run is held by a pause or an open gate, for example. Only runs whose format allows waiting steps are considered.
     """
     ended, held = set[int](), set[int]()
-    for altered in transaction.altered:
+    for altered in transaction.dirty_runs:
         before, run = altered.before, altered.state
         if before is None or run.format < STEP_LIMITS:
             continue
         if _has_ended_attempt(before, run):
             ended.add(run.key)
-        elif hold_on(run) and not hold_on(before):
+        elif hold_reason_of(run) and not hold_reason_of(before):
             held.add(run.key)
     return ended, held
 

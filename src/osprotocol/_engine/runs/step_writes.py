@@ -1,4 +1,4 @@
-"""`StepWrites`: buffers a transaction's writes to the waiting tries and the slots of limited steps.
+"""`StepWriteBuffer`: buffers a transaction's writes to the waiting tries and the slots of limited steps.
 
 On PostgreSQL, a write discards the prefetched rows of its table. If each try of a batch wrote at once, the next would
 need its own round trips. So the writes are delayed, and the lookups in between are answered as if they had been made.
@@ -18,12 +18,12 @@ class StoredWait(NamedTuple):
     """The row of a try in a queue, from the query ``find_step_wait``.
 
     Attributes:
-        line: the name of the queue.
+        queue_name: the name of the queue.
         since: when the try began to wait.
         reserved_until: None while the try waits. Once it is woken, the end of the time for which room is reserved.
     """
 
-    line: str
+    queue_name: str
     since: int
     reserved_until: int | None
 
@@ -35,7 +35,7 @@ class QueueOrder(NamedTuple):
     queued_at: int  # when it joined the queue, which orders the tries of one round
 
 
-class StepWrites:
+class StepWriteBuffer:
     """A write buffer whose lookup methods see the buffered writes.
 
     Call `flush` before any other query of ``step_waits`` or ``step_slots``.
@@ -76,10 +76,10 @@ class StepWrites:
 
     def put_wait(self, run: int, call: LimitedCall, tenant: str, since: int, order: QueueOrder) -> None:
         """Put a try in its queue at `order`. If the try was woken before, it is waiting again."""
-        self.execute("put_step_wait", run, call.position, call.step, call.line, tenant, since, *order)
-        self._wait_by_step[run, call.position] = StoredWait(call.line, since, None)
-        last_turn = self._last_turn_by_tenant.get((tenant, call.line), 0)
-        self._last_turn_by_tenant[tenant, call.line] = max(order.turn, last_turn)
+        self.execute("put_step_wait", run, call.position, call.step, call.queue, tenant, since, *order)
+        self._wait_by_step[run, call.position] = StoredWait(call.queue, since, None)
+        last_turn = self._last_turn_by_tenant.get((tenant, call.queue), 0)
+        self._last_turn_by_tenant[tenant, call.queue] = max(order.turn, last_turn)
 
     def delete_wait(self, run: int, position: str) -> None:
         """Take the step at `position` out of its queue."""
@@ -94,7 +94,7 @@ class StepWrites:
 
     def put_slot(self, slot: StepSlot, worker: int) -> None:
         """Store that a worker holds a slot."""
-        self.execute("put_step_slot", *slot.key, slot.call.position, slot.call.step, slot.call.line, worker)
+        self.execute("put_step_slot", *slot.key, slot.call.position, slot.call.step, slot.call.queue, worker)
         self._exists_by_slot[slot.key] = True
 
     def delete_slot(self, key: SlotKey) -> None:

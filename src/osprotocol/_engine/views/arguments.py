@@ -2,7 +2,8 @@
 
 Both work on fully redacted values, whoever the caller is, so that a secret can be neither read in an excerpt nor
 guessed through a search. A value is secret if it looks like one, if the *secrets schema* stored with the input says so,
-or if the JSON Schema of the workflow's parameters does. `RunPage` in `lists.py` creates one `Arguments` for each page.
+or if the JSON Schema of the workflow's parameters does. `RunPage` in `lists.py` creates one `ArgumentSearch` for each
+page.
 """
 
 from __future__ import annotations
@@ -19,12 +20,12 @@ from osprotocol._store.queries import scalar
 from osprotocol._text.excerpts import EXCERPT_CHARACTERS, VALUE_CHARACTERS, cut, leaves
 from osprotocol._values.json import decode_or, encode
 from osprotocol._values.large import large_value_in
-from osprotocol._values.redaction import MASK, hide, mark_of, redact
+from osprotocol._values.redaction import MASK, mask_declared_secrets, redact, secrets_schema_of
 from osprotocol._values.type_metadata import METADATA_CHARACTERS
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.workflow import Workflow, known_workflows
 
-SECRETS_OF = "secrets of "
+SECRETS_SETTING_PREFIX = "secrets of "
 """With a workflow's name appended, the key of the setting in which workers store that workflow's `secret_schema`.
 
 It lets a process without the workflow's code redact inputs that were stored without a secrets schema.
@@ -59,7 +60,7 @@ class _Leaf(NamedTuple):
     text: str
 
 
-class Arguments:
+class ArgumentSearch:
     """Searches and summarizes the arguments of the runs on one page of a list.
 
     Args:
@@ -76,7 +77,7 @@ class Arguments:
         self.fragment: str = max(re.findall(r"\w+", search_text.lower()), key=_rarity, default="")
         self._schemas_by_workflow: dict[str, list[Any]] = {}
 
-    def match(self, reader: Reader, key: int, workflow: str) -> bool:
+    def matches(self, reader: Reader, key: int, workflow: str) -> bool:
         """Return whether the redacted arguments of the run with this key contain every search word.
 
         Damaged arguments never match.
@@ -84,9 +85,13 @@ class Arguments:
         text = scalar(reader.rows_for_display("input_of_run", (key,))) or "null"
         try:
             if large := large_value_in(text):
-                text = reader.value(large.digest).decode()
+                text = reader.large_value(large.digest).decode()
             # Parsing is slow, and an input without the fragment cannot match.
-            value = hide(from_json(text), mark_of(text)) if self.fragment in text.lower() else None
+            value = (
+                mask_declared_secrets(from_json(text), secrets_schema_of(text))
+                if self.fragment in text.lower()
+                else None
+            )
         except (CorruptDatabaseError, ValueError):
             return False
         leaf_pairs = leaves(self._redacted(reader, workflow, value))
@@ -96,13 +101,13 @@ class Arguments:
 
     def excerpts(self, reader: Reader, runs: Sequence[tuple[int, str]]) -> list[str]:
         """Return a line such as ``order=4711, user=ann`` for each of `runs`, which are pairs of key and workflow."""
-        schema_queries = (("find_setting", (SECRETS_OF + workflow,)) for _, workflow in runs)
+        schema_queries = (("find_setting", (SECRETS_SETTING_PREFIX + workflow,)) for _, workflow in runs)
         reader.fetch([*schema_queries, *(("start_of_input", (key, *_START_AND_METADATA)) for key, _ in runs)])
         return [self._excerpt(reader, *run) for run in runs]
 
     def _excerpt(self, reader: Reader, key: int, workflow: str) -> str:
         text, metadata = (reader.rows_for_display("start_of_input", (key, *_START_AND_METADATA)) or [(None, None)])[0]
-        value = hide(_beginning(text or "null"), mark_of(metadata))
+        value = mask_declared_secrets(_parse_truncated(text or "null"), secrets_schema_of(metadata))
         leaf_values = list(map(_Leaf._make, leaves(self._redacted(reader, workflow, value))))
         for word in self._words:
             # The sort is stable, so this moves the values that contain the word to the front.
@@ -121,7 +126,7 @@ class Arguments:
         if workflow not in self._schemas_by_workflow:
             local_workflow, stored_rows = (
                 known_workflows().get(workflow),
-                reader.query("find_setting", SECRETS_OF + workflow),
+                reader.query("find_setting", SECRETS_SETTING_PREFIX + workflow),
             )
             schema_texts = {scalar(stored_rows), None if local_workflow is None else secret_schema(local_workflow)} - {
                 None
@@ -141,7 +146,7 @@ def _rarity(word: str) -> int:
     return len(word) + 4 * sum(map(str.isdigit, word))
 
 
-def _beginning(text: str) -> Any:
+def _parse_truncated(text: str) -> Any:
     """Parse the first characters of a stored input, which may end in the middle of a value; None if that fails.
 
     For a large input, the text is a placeholder, and the preview in that placeholder is parsed instead.

@@ -23,7 +23,7 @@ from osprotocol._values.redaction import redact
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.run import RunStatus
 
-MOST_CHECKPOINTS = 100
+MAX_CHECKPOINTS = 100
 """How many steps one read checks by default. Each check reads what the run has executed since the checkpoint."""
 
 
@@ -34,21 +34,21 @@ class ShownCheckpoint(NamedTuple):
         step: the name of the step.
         value: the saved value, fully redacted for every viewer, like the arguments of a step. For an agent's step, it
             is a mapping from the idempotency key of each tool call to that call's value.
-        is_of_present_claim: whether the claim under which the checkpoint was saved still owns the run.
+        is_from_current_claim: whether the claim under which the checkpoint was saved still owns the run.
     """
 
     position: str
     step: str
     value: Any
     stored_at: datetime
-    is_of_present_claim: bool
+    is_from_current_claim: bool
 
 
 def shown_checkpoints(
     reader: Reader,
     run: RunState,
     is_wanted: Callable[[str], bool] = lambda position: True,
-    limit: int = MOST_CHECKPOINTS,
+    limit: int = MAX_CHECKPOINTS,
 ) -> list[ShownCheckpoint]:
     """Return the valid checkpoints of a run, newest first. A checkpoint whose value is None is left out.
 
@@ -66,7 +66,7 @@ def shown_checkpoints(
     rows_of_newest_steps = [*rows_by_position.values()][:limit]
     if not rows_of_newest_steps:
         return []
-    backup_query = "find_setting", (restore.MARK,)
+    backup_query = "find_setting", (restore.BACKUP_SETTING,)
     reader.fetch(
         [backup_query, *{work_query(run.key, row.event, row.position) for rows in rows_of_newest_steps for row in rows}]
     )
@@ -76,7 +76,7 @@ def shown_checkpoints(
     for rows in rows_of_newest_steps:
         with suppress(CorruptDatabaseError):  # the other steps are still shown
             if all(reason_to_start_over(reader, row, run) is None for row in rows):
-                valid_checkpoints.append(_shown(rows, run))
+                valid_checkpoints.append(_combine_rows(rows, run))
     return [checkpoint for checkpoint in valid_checkpoints if checkpoint.value is not None]
 
 
@@ -95,7 +95,7 @@ def stored_checkpoints(reader: Reader, run: RunState) -> list[CheckpointRow]:
 
 
 @reads_stored
-def _shown(rows: Sequence[CheckpointRow], run: RunState) -> ShownCheckpoint:
+def _combine_rows(rows: Sequence[CheckpointRow], run: RunState) -> ShownCheckpoint:
     """Combine the rows of one step, given newest first, into one checkpoint."""
     newest = rows[0]
     value_by_call = {row.call_key: redact(decode(row.value), fully=True) for row in sorted(rows)}

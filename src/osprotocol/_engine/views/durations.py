@@ -27,21 +27,21 @@ They must match the bounds in the triggers that maintain ``ended_runs``.
 """
 OUTCOMES = ("completed", "failed")
 """The final statuses that these statistics cover. Cancelled runs are left out."""
-_SAMPLE = 100
+_RUNS_PER_SPAN = 100
 """How many of the newest runs are read for each workflow, outcome and hour."""
-_JOURNALS = 8
+_JOURNALS_PER_SPAN = 8
 """For how many of the sampled runs of each outcome and hour the durations of steps are read."""
-_CHILD_PAGES = (20, 200, 2_000, 8_000)
+_CHILD_PAGE_SIZES = (20, 200, 2_000, 8_000)
 """The sizes of the successive pages in which `_ended_children` scans a workflow's runs."""
 
 
-class Ended(NamedTuple):
+class EndedRun(NamedTuple):
     """A sampled run that has completed or failed.
 
     Attributes:
         queue: the queue that its start chose; None for the queue that the workflow declares.
         hours_ago: how many whole hours ago it ended.
-        length_us: the time from its start to its end; 0 if it never started.
+        duration_us: the time from its start to its end; 0 if it never started.
         weight: how many runs it represents, including itself.
     """
 
@@ -50,11 +50,11 @@ class Ended(NamedTuple):
     queue: str | None
     status: str
     hours_ago: int
-    length_us: int
+    duration_us: int
     weight: float = 1
 
 
-class _Span(NamedTuple):
+class _HourSpan(NamedTuple):
     """Selects the runs of a workflow that ended with one status in one hour.
 
     The fields are the arguments of the queries ``count_in_span`` and ``ended_in_span``, in order.
@@ -73,7 +73,7 @@ class BucketTotal(NamedTuple):
     total_ms: int  # the sum of their durations
 
 
-class History(NamedTuple):
+class DurationHistory(NamedTuple):
     """The durations of a workflow's runs and steps in the last 48 hours.
 
     Attributes:
@@ -81,7 +81,7 @@ class History(NamedTuple):
         steps: the durations of sampled steps in microseconds, by step name and then by how many hours ago they ended.
     """
 
-    runs: list[Ended]
+    runs: list[EndedRun]
     steps: dict[str, dict[int, list[int]]]
 
 
@@ -91,47 +91,55 @@ def median_ms(durations_us: Iterable[int]) -> int | None:
     return round(statistics.median(durations) / US_PER_MS) if durations else None
 
 
-def median_ms_of(runs: Iterable[Ended]) -> int | None:
+def weighted_median_ms(runs: Iterable[EndedRun]) -> int | None:
     """Return the weighted median duration of sampled runs in milliseconds; None if there are no runs."""
-    ordered = sorted(runs, key=lambda run: run.length_us)
+    ordered = sorted(runs, key=lambda run: run.duration_us)
     if not ordered:
         return None
     cumulative_weights = list(accumulate(run.weight for run in ordered))
     half = cumulative_weights[-1] / 2
     # The two searches find the same run, unless the halfway point falls exactly between two runs. Then the durations of
     # those two are averaged.
-    return median_ms(ordered[search(cumulative_weights, half)].length_us for search in (bisect_left, bisect_right))
+    return median_ms(ordered[search(cumulative_weights, half)].duration_us for search in (bisect_left, bisect_right))
 
 
-def count_of(runs: Iterable[Ended], status: str) -> int:
+def weighted_count(runs: Iterable[EndedRun], status: str) -> int:
     """Return how many runs with the given status a weighted sample represents."""
     return round(sum(run.weight for run in runs if run.status == status))
 
 
-def read_ended(reader: Reader, workflows: Collection[str], now: int, hours: int) -> Iterator[Ended]:
+def sample_ended_runs(reader: Reader, workflows: Collection[str], now: int, hours: int) -> Iterator[EndedRun]:
     """Yield a weighted sample of the runs of `workflows` that completed or failed in the last `hours` hours.
 
     Top-level runs are sampled hour by hour. Child runs follow, each with a weight of 1.
     """
     # The end of a span is exclusive, so the first span ends just after `now`.
     span_ends = range(now + 1, now + 1 - hours * HOUR_US, -HOUR_US)
-    spans = [_Span(name, status, end - HOUR_US, end) for name in workflows for status in OUTCOMES for end in span_ends]
-    first_child_queries = (("newest_of_workflow", (name, ALL_ROWS, _CHILD_PAGES[0])) for name in workflows)
-    reader.fetch([*first_child_queries, *(("ended_in_span", (*span, _SAMPLE)) for span in spans)])
-    rows_by_span = {span: reader.rows_for_display("ended_in_span", (*span, _SAMPLE)) for span in spans}
+    spans = [
+        _HourSpan(name, status, end - HOUR_US, end) for name in workflows for status in OUTCOMES for end in span_ends
+    ]
+    first_child_queries = (("newest_of_workflow", (name, ALL_ROWS, _CHILD_PAGE_SIZES[0])) for name in workflows)
+    reader.fetch([*first_child_queries, *(("ended_in_span", (*span, _RUNS_PER_SPAN)) for span in spans)])
+    rows_by_span = {span: reader.rows_for_display("ended_in_span", (*span, _RUNS_PER_SPAN)) for span in spans}
     # Only a span that has filled its sample can have more runs, and needs to be counted.
-    reader.prefetch("count_in_span", (span for span, rows in rows_by_span.items() if len(rows) == _SAMPLE))
+    reader.prefetch("count_in_span", (span for span, rows in rows_by_span.items() if len(rows) == _RUNS_PER_SPAN))
     for span, rows in rows_by_span.items():
-        weight = scalar(reader.rows_for_display("count_in_span", span)) / _SAMPLE if len(rows) == _SAMPLE else 1
+        weight = (
+            scalar(reader.rows_for_display("count_in_span", span)) / _RUNS_PER_SPAN
+            if len(rows) == _RUNS_PER_SPAN
+            else 1
+        )
         for key, queue, ended_at, duration_us in rows:
-            yield Ended(span.workflow, key, queue, span.status, (now - ended_at) // HOUR_US, duration_us or 0, weight)
-    for children in reader.map(
+            yield EndedRun(
+                span.workflow, key, queue, span.status, (now - ended_at) // HOUR_US, duration_us or 0, weight
+            )
+    for children in reader.read_all(
         lambda name: [*_ended_children(reader, name, now - hours * HOUR_US, now)], list(workflows)
     ):
         yield from children
 
 
-def _ended_children(reader: Reader, workflow: str, since: int, now: int) -> Iterator[Ended]:
+def _ended_children(reader: Reader, workflow: str, since: int, now: int) -> Iterator[EndedRun]:
     """Yield the child runs of a workflow that completed or failed after `since`.
 
     No index orders child runs by their end, so this scans back from the workflow's newest run in growing pages. It
@@ -139,13 +147,13 @@ def _ended_children(reader: Reader, workflow: str, since: int, now: int) -> Iter
     missed, such as one that began days ago and ended just now.
     """
     key = ALL_ROWS
-    for page_size in _CHILD_PAGES:
+    for page_size in _CHILD_PAGE_SIZES:
         rows, has_children = reader.rows_for_display("newest_of_workflow", (workflow, key, page_size)), False
         # The loop variable is the key of each run. Its last value is the cursor of the next page.
         for key, queue, ended_at, duration_us, status, parent, _ in rows:
             has_children |= parent is not None
             if parent is not None and status in OUTCOMES and since < ended_at <= now:
-                yield Ended(workflow, key, queue, status, (now - ended_at) // HOUR_US, duration_us or 0)
+                yield EndedRun(workflow, key, queue, status, (now - ended_at) // HOUR_US, duration_us or 0)
         if len(rows) < page_size or not has_children:
             return
         *_, oldest_created_at = rows[-1]
@@ -153,19 +161,19 @@ def _ended_children(reader: Reader, workflow: str, since: int, now: int) -> Iter
             return
 
 
-def read_history(reader: Reader, workflow: str, now: int) -> History:
+def read_history(reader: Reader, workflow: str, now: int) -> DurationHistory:
     """Return the durations of a workflow's runs and steps in the last 48 hours.
 
     Steps are read from a few sampled runs of each hour, and from the newest runs even if those have not ended. The
     steps that only record a `ctx.start` are left out.
     """
-    runs, count_by_hour_and_status = list(read_ended(reader, [workflow], now, 48)), Counter[tuple[int, str]]()
+    runs, count_by_hour_and_status = list(sample_ended_runs(reader, [workflow], now, 48)), Counter[tuple[int, str]]()
     run_keys = {
-        (key,) for key, *_ in reader.rows_for_display("newest_of_workflow", (workflow, ALL_ROWS, _CHILD_PAGES[0]))
+        (key,) for key, *_ in reader.rows_for_display("newest_of_workflow", (workflow, ALL_ROWS, _CHILD_PAGE_SIZES[0]))
     }
     for run in runs:
         count_by_hour_and_status[run.hours_ago, run.status] += 1
-        if count_by_hour_and_status[run.hours_ago, run.status] <= _JOURNALS:
+        if count_by_hour_and_status[run.hours_ago, run.status] <= _JOURNALS_PER_SPAN:
             run_keys.add((run.key,))
     reader.prefetch("step_lengths", run_keys)
     steps: dict[str, dict[int, list[int]]] = {}
@@ -173,7 +181,7 @@ def read_history(reader: Reader, workflow: str, now: int) -> History:
         for name, ended_at, duration_us in reader.rows_for_display("step_lengths", key):
             if 0 <= now - ended_at < 48 * HOUR_US and not name.startswith(START_STEP):
                 steps.setdefault(name, defaultdict(list))[(now - ended_at) // HOUR_US].append(duration_us)
-    return History(runs, steps)
+    return DurationHistory(runs, steps)
 
 
 def read_buckets(reader: Reader) -> dict[tuple[str, str, int], BucketTotal]:

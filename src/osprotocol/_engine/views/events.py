@@ -13,10 +13,10 @@ from typing import Any, cast
 from osprotocol._foundation.clock import to_datetime, to_iso
 from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.pauses import pause_for_children
-from osprotocol._lifecycle.snapshot import readable_moment, waiting_on
+from osprotocol._lifecycle.snapshot import readable_datetime, waiting_on
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._store.interface import Reader
-from osprotocol._store.rows import STATUSES, event_of_row, run_of_row
+from osprotocol._store.rows import STATUS_BY_TEXT, event_of_row, run_of_row
 from osprotocol._values.json import decode_or, encode, reads_stored
 from osprotocol._values.type_metadata import contains_metadata
 from osprotocol.engine import EventHead
@@ -26,7 +26,7 @@ from osprotocol.protocol.large import preview
 from osprotocol.protocol.snapshot import Waiting
 
 
-def waiting_below(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
+def waits_of_descendants(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
     """Return what the awaiting descendants of a run wait for, each wait with the id of the run that has it.
 
     A pause that a child has merely inherited from its parent is left out.
@@ -39,18 +39,18 @@ def waiting_below(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
         requests_by_run.setdefault(request.run, []).append(request)
     for row in reader.rows_for_display("waiting_children", (state.key,)):
         child = run_of_row(row)
-        child = child.but(requests=tuple(requests_by_run.get(child.key, ())))
+        child = child.replace(requests=tuple(requests_by_run.get(child.key, ())))
         has_inherited_pause = child.pause_by == f"run:{state.id}" and pause_for_children(state) is not None
         waits += [
             wait.model_copy(update={"run_id": child.id})
             for wait in waiting_on(child)
             if wait.kind != "paused" or not has_inherited_pause
         ]
-        waits += waiting_below(reader, child)
+        waits += waits_of_descendants(reader, child)
     return tuple(waits)
 
 
-_KEPT = 1_000
+_MAX_CACHED_IDS = 1_000
 """How many run ids an endless event stream caches before it empties the cache."""
 
 
@@ -82,8 +82,8 @@ class EventCursor:
     def __init__(self, key: int | None, after: int) -> None:
         self.after = after
         self._key = key
-        self._ids: dict[int, str] = {}
-        self._last: wire.Event | None = None  # the newest event that was returned
+        self._id_by_key: dict[int, str] = {}
+        self._last_event: wire.Event | None = None  # the newest event that was returned
         self._server = ""  # the database server that is known to have that event
 
     def read(self, reader: Reader, limit: int) -> list[wire.Event]:
@@ -92,16 +92,16 @@ class EventCursor:
         Raises:
             StoreError: a failover has lost the last event that was returned.
         """
-        events = events_after(reader, self._key, self.after, limit, self._ids)
+        events = events_after(reader, self._key, self.after, limit, self._id_by_key)
         # Another server has answered, so there was a failover. It may have lost the last event and reused that event's
         # cursor, which is why the time is compared too.
-        if (last := self._last) is not None and self._server != reader.server:
+        if (last := self._last_event) is not None and self._server != reader.server:
             stored_heads = reader.rows("visible_heads_since", (last.cursor - 1, 1))
             if [(cursor, to_datetime(at)) for cursor, _, _, at, _ in stored_heads] != [(last.cursor, last.at)]:
                 raise StoreError("the database", "a failover has lost events of this stream; read them again")
             self._server = reader.server
         if events:
-            self._last, self._server = events[-1], reader.server
+            self._last_event, self._server = events[-1], reader.server
             self.after = events[-1].cursor if self._key is None else events[-1].number
         return events
 
@@ -114,10 +114,10 @@ def event_heads(reader: Reader, key: int, after: int, limit: int) -> list[EventH
     ):
         data = decode_or(value, dict, {})
         if started_at is not None:
-            data["startedAt"] = readable_moment(started_at)
+            data["startedAt"] = readable_datetime(started_at)
         if title is not None:
             data["title"] = title
-        heads.append(EventHead(number, kind, readable_moment(at), STATUSES.get(status), position, name, data))
+        heads.append(EventHead(number, kind, readable_datetime(at), STATUS_BY_TEXT.get(status), position, name, data))
     return heads
 
 
@@ -135,21 +135,24 @@ def newest_events(reader: Reader, key: int | None, count: int) -> list[wire.Even
 
 def _wire_events(reader: Reader, rows: Sequence[Sequence[Any]], id_by_key: dict[int, str]) -> list[wire.Event]:
     """Convert journal rows that begin with a cursor and a run key, and look up the run ids that are not cached."""
-    if len(id_by_key) > _KEPT:
+    if len(id_by_key) > _MAX_CACHED_IDS:
         id_by_key.clear()
     # A run that no longer exists keeps the empty id.
     uncached = dict.fromkeys([run_key for _cursor, run_key, *_ in rows if run_key not in id_by_key], "")
     if uncached:
         id_by_key |= uncached | dict(reader.rows_for_display("ids_of_runs", (encode(list(uncached)),)))
-    return [shown_event(id_by_key[run_key], cursor, event_of_row(tuple(columns))) for cursor, run_key, *columns in rows]
+    return [
+        wire_event_or_damage(id_by_key[run_key], cursor, event_of_row(tuple(columns)))
+        for cursor, run_key, *columns in rows
+    ]
 
 
-def shown_event(run_id: str, cursor: int, event: Event) -> wire.Event:
+def wire_event_or_damage(run_id: str, cursor: int, event: Event) -> wire.Event:
     """Return an event in its wire form. For a damaged event, the data describes the damage instead."""
     try:
         return wire_event(run_id, cursor, event)
     except CorruptDatabaseError as error:
-        moment = readable_moment(event.at)
+        moment = readable_datetime(event.at)
         return wire.Event(
             run_id=run_id,
             number=event.number,

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from osprotocol._engine.views.lists import conditions, ended_bounds, one_of
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS, to_datetime
-from osprotocol._lifecycle.snapshot import reason_in
+from osprotocol._lifecycle.snapshot import failure_reason_of
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import Dialect
 from osprotocol.engine import Filter, page_size, to_retry
@@ -22,9 +22,9 @@ from osprotocol.protocol.failures import Failure, Failures, Histogram, Histogram
 from osprotocol.protocol.run import RunStatus
 
 _DAY_US = 86_400_000_000
-_EXAMPLES = 5
+_MAX_EXAMPLES = 5
 """How many run ids are listed for each reason."""
-_READ_RUNS = 20_000
+_MAX_SCANNED_RUNS = 20_000
 """How many rows of runs a histogram reads at most for a filter that no index covers."""
 
 
@@ -48,7 +48,7 @@ class Period(NamedTuple):
         """The first instant after the period."""
         return self.start + self.width * self.columns
 
-    def after(self, columns: int) -> Period:
+    def without_first(self, columns: int) -> Period:
         """Return the period without its first `columns` columns."""
         return Period(self.start + self.width * columns, self.width, self.columns - columns)
 
@@ -76,7 +76,7 @@ def period_of(filter: Filter, columns: int, now: int) -> Period:
 # ------------------------------------------------------------------------ histogram
 
 
-def histogram(reader: Reader, run_filter: Filter, columns: int, dialect: Dialect, now: int) -> Histogram:
+def read_histogram(reader: Reader, run_filter: Filter, columns: int, dialect: Dialect, now: int) -> Histogram:
     """Count by status the runs that match a filter and ended in each column of the filter's period.
 
     Child runs are not counted, nor are failed or cancelled runs that a retry or fork continues. An index covers filters
@@ -84,14 +84,14 @@ def histogram(reader: Reader, run_filter: Filter, columns: int, dialect: Dialect
     """
     period = period_of(run_filter, columns, now)
     if run_filter.failure is not None:
-        return _of_failure(reader, run_filter, period, dialect, now)
+        return _histogram_of_reason(reader, run_filter, period, dialect, now)
     # `_count` applies the workflow and status itself. It also leaves out children and continued failures, so a filter
     # that merely excludes those needs no condition.
     unindexed_filter = replace(run_filter, workflow=None, workflows=None, status=())
     unindexed_filter = replace(
         unindexed_filter, children=run_filter.children or None, continued=run_filter.continued or None
     )
-    where, values = _other_conditions(unindexed_filter, dialect)
+    where, values = _conditions_without_period(unindexed_filter, dialect)
     # This count needs only the index. If there are further conditions, it says how many rows they would have to read.
     counts = _count(reader, period, run_filter, [], [])
     if where:
@@ -100,7 +100,7 @@ def histogram(reader: Reader, run_filter: Filter, columns: int, dialect: Dialect
     return _histogram_of(period, counts)
 
 
-def _other_conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
+def _conditions_without_period(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
     """Return the SQL conditions of a filter and their values, without the conditions on the period.
 
     Raises:
@@ -155,13 +155,13 @@ SELECT s.since, e.status, sum(
 
 
 def _readable_period(period: Period, counts: dict[tuple[int, str], int]) -> Period:
-    """Return the newest columns that together have at most `_READ_RUNS` runs, but at least one column."""
-    remaining_rows = _READ_RUNS
+    """Return the newest columns that together have at most `_MAX_SCANNED_RUNS` runs, but at least one column."""
+    remaining_rows = _MAX_SCANNED_RUNS
     for column in reversed(range(period.columns)):
         since = period.start + column * period.width
         remaining_rows -= sum(counts.get((since, status.value), 0) for status in RunStatus)
         if remaining_rows < 0:
-            return period.after(min(column + 1, period.columns - 1))
+            return period.without_first(min(column + 1, period.columns - 1))
     return period
 
 
@@ -183,20 +183,20 @@ def _histogram_of(period: Period, counts: dict[tuple[int, str], int]) -> Histogr
     )
 
 
-def _of_failure(reader: Reader, run_filter: Filter, period: Period, dialect: Dialect, now: int) -> Histogram:
+def _histogram_of_reason(reader: Reader, run_filter: Filter, period: Period, dialect: Dialect, now: int) -> Histogram:
     """Return the histogram of the runs that failed for the reason in `run_filter.failure`.
 
-    SQL cannot compute reasons, so this relies on `failures`. Columns whose failed runs were not all read are dropped,
-    except for the last column.
+    SQL cannot compute reasons, so this relies on `read_failures`. Columns whose failed runs were not all read are
+    dropped, except for the last column.
     """
-    grouped = failures(reader, run_filter, period.columns, dialect, now)
+    grouped = read_failures(reader, run_filter, period.columns, dialect, now)
     column_counts = grouped.items[0].columns if grouped.items else (0,) * period.columns
     starts = range(period.start, period.end, period.width)
     counts = {
         (start, RunStatus.FAILED.value): run_count for start, run_count in zip(starts, column_counts, strict=True)
     }
     incomplete_columns = sum(to_datetime(start) < grouped.start for start in starts)
-    return _histogram_of(period.after(min(incomplete_columns, period.columns - 1)), counts)
+    return _histogram_of(period.without_first(min(incomplete_columns, period.columns - 1)), counts)
 
 
 # ------------------------------------------------------------------------- failures
@@ -215,28 +215,28 @@ class _FailureGroup:
     Attributes:
         reason: the reason, in which the parts that differ between the runs are replaced by a placeholder.
         first_at, last_at: when the oldest and the newest of the runs ended.
-        examples: the ids of the newest runs.
-        numbers: how many of the runs ended in each column.
+        example_ids: the ids of the newest runs.
+        column_counts: how many of the runs ended in each column.
     """
 
     def __init__(self, reason: Reason, workflow: str, last_at: int, columns: int) -> None:
         self.reason, self.workflow = reason, workflow
         self.last_at = self.first_at = last_at
-        self.examples: list[str] = []
-        self.numbers = [0] * columns
+        self.example_ids: list[str] = []
+        self.column_counts = [0] * columns
 
     def add(self, reason: Reason, run_id: str, ended_at: int, column: int) -> None:
         self.reason = self.reason.joined(reason)
         self.first_at = ended_at
-        self.numbers[column] += 1
-        if len(self.examples) < _EXAMPLES:
-            self.examples.append(run_id)
+        self.column_counts[column] += 1
+        if len(self.example_ids) < _MAX_EXAMPLES:
+            self.example_ids.append(run_id)
 
     @property
     def runs(self) -> int:
-        return sum(self.numbers)
+        return sum(self.column_counts)
 
-    def shown(self) -> Failure:
+    def to_wire(self) -> Failure:
         return Failure(
             id=self.reason.id,
             workflow=self.workflow,
@@ -245,19 +245,19 @@ class _FailureGroup:
             runs=self.runs,
             first_at=to_datetime(self.first_at),
             last_at=to_datetime(self.last_at),
-            run_ids=tuple(self.examples),
-            columns=tuple(self.numbers),
+            run_ids=tuple(self.example_ids),
+            columns=tuple(self.column_counts),
         )
 
 
-def failures(reader: Reader, run_filter: Filter, columns: int, dialect: Dialect, now: int) -> Failures:
+def read_failures(reader: Reader, run_filter: Filter, columns: int, dialect: Dialect, now: int) -> Failures:
     """Group the failed runs of a filter's period by reason, the most frequent reason first.
 
     These are the runs that `retry_many` selects with the same filter. At most the newest `limits.FAILURES` runs are
     read. If there are more, the `start` of the result is moved forward to where the runs are complete.
     """
     period = period_of(run_filter, columns, now)
-    where, values = _other_conditions(to_retry(run_filter), dialect)
+    where, values = _conditions_without_period(to_retry(run_filter), dialect)
     condition = " AND ".join(("r.status = 'failed'", "r.ended_at >= ?", "r.ended_at < ?", *where))
     # Only fixed text is joined here; the caller's values are bound.
     sql = (
@@ -271,7 +271,7 @@ def failures(reader: Reader, run_filter: Filter, columns: int, dialect: Dialect,
         rows = [row for row in rows if row.ended_at >= start]
     group_by_reason: dict[str, _FailureGroup] = {}
     for run_id, workflow, error, ended_at in rows:
-        reason = reason_in(run_id, workflow, error)
+        reason = failure_reason_of(run_id, workflow, error)
         if run_filter.failure in (None, reason.id):
             if reason.id not in group_by_reason:
                 group_by_reason[reason.id] = _FailureGroup(reason, workflow, ended_at, columns)
@@ -281,5 +281,5 @@ def failures(reader: Reader, run_filter: Filter, columns: int, dialect: Dialect,
         start=to_datetime(start),
         end=to_datetime(period.end),
         runs=sum(group.runs for group in groups),
-        items=tuple(group.shown() for group in groups[: limits.PAGE_SIZE]),
+        items=tuple(group.to_wire() for group in groups[: limits.PAGE_SIZE]),
     )

@@ -10,8 +10,8 @@ from __future__ import annotations
 import re
 
 from osprotocol._engine.runs import admission, deadlocks
-from osprotocol._engine.views.pauses import pause_of
-from osprotocol._lifecycle.holds import hold_on
+from osprotocol._engine.views.pauses import find_paused_run
+from osprotocol._lifecycle.holds import hold_reason_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
@@ -19,13 +19,13 @@ from osprotocol._text.status import describe_pause
 
 _NAMED_RUN = re.compile(r"'osp show (\S+)'\Z")
 """Finds the run id in the hint with which the texts of this module end. Keep the texts and this pattern in step."""
-WITHOUT_NAME = "it waits for a run of another workflow, which is paused or needs an answer"
+ANONYMOUS_TEXT = "it waits for a run of another workflow, which is paused or needs an answer"
 """The text that replaces one which names a run, for a viewer who may not see that run."""
 
 
 def describe_queue_pause(reader: Reader, state: RunState) -> str | None:
     """Describe the paused queue or workflow that holds a run or an ancestor; None if there is no such pause."""
-    if (paused := pause_of(reader, state)) is None:
+    if (paused := find_paused_run(reader, state)) is None:
         return None
     text = describe_pause(paused.pause.kind, paused.pause.name)
     return text if paused.run is state else f"{text}. It holds a parent: 'osp show {paused.run.id}'"
@@ -35,16 +35,16 @@ def describe_held_slots(reader: Reader, state: RunState) -> str | None:
     """Explain why no slot will become free for a queued run until a person acts; None if a slot may become free."""
     slot_count = admission.Quotas(reader.rows_for_display).of(state).runs
     # A run in a side queue uses the slot of an ancestor, and waits only for the rate limit.
-    if slot_count is None or str(state.line).endswith(admission.SIDE):
+    if slot_count is None or str(state.line).endswith(admission.SIDE_QUEUE_SUFFIX):
         return None
-    if _why_all_wait(reader, [key for key, _ in reader.rows_for_display("places", (state.line, 1))]) is None:
+    if _why_all_held(reader, [key for key, _ in reader.rows_for_display("places", (state.line, 1))]) is None:
         return None  # usually the first holder is not held, so the others need not be read
     holder_keys = [key for key, _ in reader.rows_for_display("places", (state.line, ALL_ROWS))]
-    reason = _why_all_wait(reader, holder_keys) if len(holder_keys) >= slot_count else None
+    reason = _why_all_held(reader, holder_keys) if len(holder_keys) >= slot_count else None
     return reason and f"no slot of its limit comes free, because {reason}"
 
 
-def _why_all_wait(reader: Reader, keys: list[int]) -> str | None:
+def _why_all_held(reader: Reader, keys: list[int]) -> str | None:
     """Return why the first of the runs with these keys is held; None unless every one of them is held."""
     first_reason = None
     for run in map(reader.load, keys):
@@ -56,17 +56,17 @@ def _why_all_wait(reader: Reader, keys: list[int]) -> str | None:
 
 def _why_held(reader: Reader, run: RunState) -> str | None:
     """Explain why a run cannot end until a person acts on it or on its descendants; None if it may end by itself."""
-    if hold_on(run) == "pause":
+    if hold_reason_of(run) == "pause":
         return f"run {run.id} is paused; see 'osp show {run.id}'"
     needs_attention = any(request.kind == "attention" for request in run.requests)
-    if needs_attention or hold_on(run) == "request":
+    if needs_attention or hold_reason_of(run) == "request":
         verb_phrase = "is cancelling, and its cleanup needs" if run.cancel == "cancelling" else "needs"
         return f"run {run.id} {verb_phrase} {'attention' if needs_attention else 'an answer'}; see 'osp show {run.id}'"
-    if (paused := pause_of(reader, run)) is not None:
+    if (paused := find_paused_run(reader, run)) is not None:
         return f"{describe_pause(paused.pause.kind, paused.pause.name)}, or see 'osp show {paused.run.id}'"
     # A run with no event to process, no sleep and no cancel only waits for its children. It is held if they all are.
     if (run.children_moving or run.children_waiting) and not (run.wake or run.wake_at or run.cancel != "none"):
-        return _why_all_wait(reader, [key for (key,) in reader.rows_for_display("awaited_children", (run.key,))])
+        return _why_all_held(reader, [key for (key,) in reader.rows_for_display("awaited_children", (run.key,))])
     return None
 
 
@@ -76,5 +76,5 @@ def runs_named_in(stuck: str) -> tuple[list[str], str]:
     The server shows the replacement to a viewer who may not see one of those runs.
     """
     if run_ids := _NAMED_RUN.findall(stuck):
-        return run_ids, WITHOUT_NAME
-    return deadlocks.runs_named_in(stuck), deadlocks.WITHOUT_NAMES
+        return run_ids, ANONYMOUS_TEXT
+    return deadlocks.runs_named_in(stuck), deadlocks.DESCRIPTION_WITHOUT_RUN_IDS

@@ -19,7 +19,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from osprotocol._lifecycle.eligibility import GROUP, group_key, name_key
-from osprotocol._store.directory import Query, names_of, user_called
+from osprotocol._store.directory import Query, names_of, resolve_user
 from osprotocol._values.json import decode_or
 from osprotocol.engine import RequestFilter
 
@@ -52,10 +52,10 @@ def inboxes_for(query: Query, filter: RequestFilter, now: int) -> list[Inbox]:
     names: Collection[str] = (_ALL,)
     allowed_workflows: Collection[str] | None = None
     if filter.person is not None:
-        user = user_called(query, filter.person)
+        user = resolve_user(query, filter.person)
         people, groups = [filter.person], list[str]()
         if user is not None:
-            absent_users = [user_called(query, name) for (name,) in query("covered_by", user.name, now)]
+            absent_users = [resolve_user(query, name) for (name,) in query("covered_by", user.name, now)]
             people += [
                 name
                 for represented_user in (user, *absent_users)
@@ -64,23 +64,23 @@ def inboxes_for(query: Query, filter: RequestFilter, now: int) -> list[Inbox]:
             ]
             groups = [GROUP + group_key(group) for group in user.groups]
             allowed_workflows = () if user.disabled else user.workflows
-        names = _spellings(query, {_without_spaces(key) for key in (*map(name_key, people), *groups)})
+        names = _indexed_names(query, {_without_spaces(key) for key in (*map(name_key, people), *groups)})
     return [
         Inbox(name, workflow, kind)
         for kind in (_KINDS if filter.kind is None else (filter.kind,))
         # A user's restriction to certain workflows is not applied to attention requests here.
-        for workflow in _workflows(filter.workflows, None if kind == "attention" else allowed_workflows)
+        for workflow in _intersect_workflows(filter.workflows, None if kind == "attention" else allowed_workflows)
         for name in names
     ]
 
 
-def _workflows(requested: Collection[str] | None, allowed: Collection[str] | None) -> Collection[str]:
+def _intersect_workflows(requested: Collection[str] | None, allowed: Collection[str] | None) -> Collection[str]:
     """Return the workflows that are in both collections, where None means all; `_ANY_WORKFLOW` if both are None."""
     restrictions = [set(workflows) - {_ANY_WORKFLOW} for workflows in (requested, allowed) if workflows is not None]
     return set.intersection(*restrictions) if restrictions else (_ANY_WORKFLOW,)
 
 
-def _spellings(query: Query, name_keys: set[str]) -> list[str]:
+def _indexed_names(query: Query, name_keys: set[str]) -> list[str]:
     """Return the names under which the index lists requests for the people and groups with these name keys."""
     quoted_names = [name for (name,) in query("quoted_inbox_names") if _key_of_quoted(name) in name_keys]
     return [_ANYBODY, *filter(str.isascii, name_keys), *quoted_names]

@@ -38,7 +38,7 @@ def find_interrupted(
         state = reader.find(run.id)
         if (
             state is not None
-            and not _is_undisturbed(state, liveness)
+            and not _is_still_executing(state, liveness)
             and _has_input(reader, state, workflow, input_json)
         ):
             return run
@@ -51,7 +51,7 @@ def _has_work_to_continue(run: RunSnapshot) -> bool:
     return has_earlier_work and not run.cancelling and not run.damaged
 
 
-def _is_undisturbed(state: RunState, liveness: Liveness) -> bool:
+def _is_still_executing(state: RunState, liveness: Liveness) -> bool:
     """Return whether the process that first claimed a run is certainly still executing it.
 
     On PostgreSQL, a killed process looks alive for a few seconds. This returns False in that case, so the user is

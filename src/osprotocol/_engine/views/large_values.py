@@ -17,7 +17,7 @@ from osprotocol._store.reader_pool import ReaderPool
 from osprotocol.errors import CorruptDatabaseError, ValueNotFoundError
 
 
-async def read_parts(readers: ReaderPool, run: RunState, digest: str) -> AsyncIterator[bytes]:
+async def read_chunks(readers: ReaderPool, run: RunState, digest: str) -> AsyncIterator[bytes]:
     """Yield the JSON of one of a run's large values, chunk by chunk.
 
     Raises:
@@ -27,7 +27,7 @@ async def read_parts(readers: ReaderPool, run: RunState, digest: str) -> AsyncIt
     if not await readers.read_small(lambda reader: reader.rows("find_use", (run.key, digest)), needs=()):
         raise ValueNotFoundError(run.id, digest)
     number, hasher = 0, sha256()
-    while (chunk := await readers.read(partial(_read_part, digest, number), needs=())) is not None:
+    while (chunk := await readers.read(partial(_read_chunk, digest, number), needs=())) is not None:
         hasher.update(chunk)
         yield chunk
         number += 1
@@ -35,7 +35,7 @@ async def read_parts(readers: ReaderPool, run: RunState, digest: str) -> AsyncIt
         raise CorruptDatabaseError(f"large value {digest[:12]}", "it is damaged, or was deleted meanwhile")
 
 
-def _read_part(digest: str, number: int, reader: Reader) -> bytes | None:
+def _read_chunk(digest: str, number: int, reader: Reader) -> bytes | None:
     """Return the chunk with this number, counted from 0; None after the last chunk."""
     chunk: bytes | None = scalar(reader.rows("value_part", (digest, number)))
     return chunk

@@ -17,14 +17,14 @@ from itertools import islice
 from operator import itemgetter
 from typing import Any, NamedTuple
 
-from osprotocol._engine.views.arguments import Arguments
+from osprotocol._engine.views.arguments import ArgumentSearch
 from osprotocol._engine.views.inbox_index import Inbox, inboxes_for, is_indexed
-from osprotocol._engine.views.snapshots import snapshot_in, wire_request
+from osprotocol._engine.views.snapshots import read_snapshot, wire_request
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import from_datetime
-from osprotocol._lifecycle.snapshot import damaged_run, reason_in
+from osprotocol._lifecycle.snapshot import damaged_run, failure_reason_of
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, RequestState, RunState
-from osprotocol._store.directory import eligibility_of, may_answer, needs_of
+from osprotocol._store.directory import eligibility_of, eligibility_queries, may_answer
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS, IN_PAST_CHAPTER, IS_RETRYING, Dialect, scalar
 from osprotocol._values.json import encode
@@ -49,18 +49,18 @@ _REQUESTS_AFTER = "SELECT max(key) FROM (SELECT key FROM requests WHERE key > ? 
 _UNFINISHED = "r.ended_at IS NULL"
 _UNSUCCESSFUL = "r.ended_at IS NOT NULL AND r.status <> 'completed'"
 _OF_WORKFLOW = "r.workflow = ?"
-_NARROW = frozenset((_UNFINISHED, _UNSUCCESSFUL))
+_SELECTIVE_CONDITIONS = frozenset((_UNFINISHED, _UNSUCCESSFUL))
 """The conditions that few runs meet and that have their own partial index. A scan with one needs no slices."""
-_FEW = 20_000
+_MAX_CANDIDATE_KEYS = 20_000
 """The largest number of keys that a query selects through a subquery. Such a set takes a few milliseconds to build."""
 _FAILURES_AT_ONCE = 1_000
 """How many rows are selected at a time when a filter names a failure reason, which is checked in Python."""
 _KEY = RUN_COLUMNS.index("key")
-_key_and_name = itemgetter(_KEY, RUN_COLUMNS.index("workflow"))
-_READ_FOR_REASON = tuple(map(RUN_COLUMNS.index, ("id", "workflow", "error")))
-"""The indexes of the columns that `reason_in` takes."""
+_key_and_workflow = itemgetter(_KEY, RUN_COLUMNS.index("workflow"))
+_REASON_COLUMNS = tuple(map(RUN_COLUMNS.index, ("id", "workflow", "error")))
+"""The indexes of the columns that `failure_reason_of` takes."""
 _REQUESTS = ", ".join(f"q.{column}" for column in REQUEST_COLUMNS)
-_BOUNDS = (
+_TIME_BOUNDS = (
     ("started_after", "created_at", ">="),
     ("started_before", "created_at", "<"),
     ("ended_after", "ended_at", ">="),
@@ -69,11 +69,11 @@ _BOUNDS = (
 """For each time bound of `Filter`: its field, the column that it applies to, and the comparison."""
 
 
-class _Listed(NamedTuple):
+class _PageEntry(NamedTuple):
     """A run or a request on a page."""
 
     key: int  # of its row; the cursor of the next page is made from it
-    shown: RunSnapshot | Request
+    item: RunSnapshot | Request
 
 
 class RunPage:
@@ -83,33 +83,33 @@ class RunPage:
     that all pages share the upper bound of the first.
 
     Attributes:
-        _runs: the SQL for the columns of a run.
+        _columns_sql: the SQL for the columns of a run.
         _where, _values: the SQL conditions and their parameters.
         _failure: the id of the failure reason that the runs must have, if any.
         _after, _before: the keys between which the scan has yet to read, both exclusive.
         _needs_no_slices: whether an index makes it cheap to query the whole remaining range at once.
-        _keys: an indexed query for the keys of candidates; None if there is none, or once `_narrow` has used it.
-        _is_past: whether all matches may be old, so that it pays to skip ahead to the newest candidate.
-        _found: the matches so far. One more than the limit shows that another page follows.
-        _since: a search of arguments ends at the first slice whose runs were all created before this instant; 0 for no
-            such bound.
+        _keys_query: an indexed query for the keys of candidates; None if there is none, or once `_narrow` has used it.
+        _may_all_be_old: whether all matches may be old, so that it pays to skip ahead to the newest candidate.
+        _entries: the matches so far. One more than the limit shows that another page follows.
+        _created_since: a search of arguments ends at the first slice whose runs were all created before this instant; 0
+            for no such bound.
     """
 
     def __init__(self, filter: Filter, limit: int, cursor: str | None, dialect: Dialect) -> None:
         self._limit = page_size(limit)
-        self._runs = dialect.runs
+        self._columns_sql = dialect.runs
         self._where, self._values = conditions(filter, dialect)
         self._failure = filter.failure
         self._oldest_first = filter.oldest_first
         after, _, before = cursor.partition("-") if self._oldest_first and cursor is not None else (None, "", cursor)
-        self._after, self._before = _read_cursor(after, 0), _read_cursor(before, ALL_ROWS)
-        is_narrow = filter.parent_id is not None or not _NARROW.isdisjoint(self._where)
+        self._after, self._before = _parse_cursor(after, 0), _parse_cursor(before, ALL_ROWS)
+        is_narrow = filter.parent_id is not None or not _SELECTIVE_CONDITIONS.isdisjoint(self._where)
         self._needs_no_slices = is_narrow or self._where in ([], [_OF_WORKFLOW])
-        self._keys = _keys(filter)
-        self._is_past = bool(filter.labels) or filter.ended_before is not None
-        self._found: list[_Listed] = []
-        self._arguments = Arguments(_searched(filter.arguments or "", "arguments"))
-        self._is_searching, self._since = bool(filter.arguments), 0
+        self._keys_query = _candidate_keys_query(filter)
+        self._may_all_be_old = bool(filter.labels) or filter.ended_before is not None
+        self._entries: list[_PageEntry] = []
+        self._arguments = ArgumentSearch(_normalize_search_text(filter.arguments or "", "arguments"))
+        self._is_searching, self._created_since = bool(filter.arguments), 0
         if self._is_searching:
             self._needs_no_slices = filter.parent_id is not None
             # Preselect the runs whose input contains the fragment, or is a large value, which is stored elsewhere. The
@@ -118,7 +118,7 @@ class RunPage:
             self._where.append(f"(SELECT {may_match} FROM journal WHERE run = r.key AND number = 1)")  # noqa: S608
             self._values.append(dialect.pattern_of(self._arguments.fragment))
             if filter.started_after is not None and not self._oldest_first:
-                self._since = from_datetime(filter.started_after)
+                self._created_since = from_datetime(filter.started_after)
 
     def _narrow(self, reader: Reader, keys_sql: str, values: list[Any]) -> None:
         """Narrow the scan with an indexed query for the keys of candidates.
@@ -126,13 +126,13 @@ class RunPage:
         If there are few candidates, only those are scanned. Otherwise the scan may at least begin at the newest
         candidate.
         """
-        count_sql = f"SELECT count(*) FROM ({keys_sql} LIMIT {_FEW + 1}) e"  # noqa: S608 - fixed
+        count_sql = f"SELECT count(*) FROM ({keys_sql} LIMIT {_MAX_CANDIDATE_KEYS + 1}) e"  # noqa: S608 - fixed
         count = scalar(reader.rows(count_sql, values), 0)  # there is no row if a value is text that cannot be stored
-        if count <= _FEW:
+        if count <= _MAX_CANDIDATE_KEYS:
             self._where.append(f"r.key IN ({keys_sql})")
             self._values += values
             self._needs_no_slices = True
-        elif self._is_past:
+        elif self._may_all_be_old:
             newest_key = scalar(reader.rows(f"SELECT max(key) FROM ({keys_sql}) e", values))  # noqa: S608 - fixed
             self._before = min(self._before, newest_key + 1)
 
@@ -143,7 +143,7 @@ class RunPage:
         if bounds is None:
             return True
         first_key, last_key = bounds
-        missing_count = self._limit + 1 - len(self._found)  # one more shows whether another page follows
+        missing_count = self._limit + 1 - len(self._entries)  # one more shows whether another page follows
         row_limit = self._rows_to_read(missing_count)
         rows = self._select(reader, first_key, last_key, row_limit)
         self._add(reader, self._matching(reader, rows, missing_count))
@@ -154,7 +154,7 @@ class RunPage:
             self._after = last_key if is_slice_done else rows[-1][_KEY]
         else:
             self._before = first_key if is_slice_done else rows[-1][_KEY]
-        return len(self._found) > self._limit or (is_slice_done and self._needs_no_slices)
+        return len(self._entries) > self._limit or (is_slice_done and self._needs_no_slices)
 
     def _prepare(self, reader: Reader) -> None:
         """Set the bounds of the scan before its first slice. Later calls do nothing."""
@@ -162,9 +162,9 @@ class RunPage:
             # Runs that start from now on appear on no page. Otherwise a bulk retry would reach its own retries.
             [(_, newest_key)] = reader.rows(_RUNS_BEFORE, (ALL_ROWS, 1))
             self._before = (newest_key or 0) + 1
-        if self._keys is not None:
-            self._narrow(reader, *self._keys)
-            self._keys = None
+        if self._keys_query is not None:
+            self._narrow(reader, *self._keys_query)
+            self._keys_query = None
 
     def _next_slice(self, reader: Reader) -> tuple[int, int] | None:
         """Return the first and last key of the next slice; None if no run is left that could match."""
@@ -177,7 +177,9 @@ class RunPage:
             [(first, last)] = reader.rows(_RUNS_BEFORE, (self._before, size))
         if first is None:
             return None
-        is_before_period = self._since and scalar(reader.rows(_NEWEST_START, (first, last))) < self._since
+        is_before_period = (
+            self._created_since and scalar(reader.rows(_NEWEST_START, (first, last))) < self._created_since
+        )
         return None if is_before_period else (first, last)
 
     def _rows_to_read(self, missing_count: int) -> int:
@@ -191,7 +193,7 @@ class RunPage:
         condition = " AND ".join(("r.key BETWEEN ? AND ?", *self._where))
         order = "ASC" if self._oldest_first else "DESC"
         # Only fixed text is joined here; the caller's values are bound.
-        sql = f"SELECT {self._runs} FROM runs r WHERE {condition} ORDER BY r.key {order} LIMIT {limit}"  # noqa: S608
+        sql = f"SELECT {self._columns_sql} FROM runs r WHERE {condition} ORDER BY r.key {order} LIMIT {limit}"  # noqa: S608
         return reader.rows_for_display(sql, (first_key, last_key, *self._values))
 
     def _matching(self, reader: Reader, rows: list[tuple[Any, ...]], limit: int) -> list[tuple[Any, ...]]:
@@ -201,22 +203,22 @@ class RunPage:
         if not self._is_searching:
             return rows[:limit]
         reader.prefetch("input_of_run", ((row[_KEY],) for row in rows))
-        matching = (row for row in rows if self._arguments.match(reader, *_key_and_name(row)))
+        matching = (row for row in rows if self._arguments.matches(reader, *_key_and_workflow(row)))
         return list(islice(matching, limit))
 
     def _add(self, reader: Reader, rows: list[tuple[Any, ...]]) -> None:
         """Add the snapshots of these rows to the page, each with the excerpt of its arguments."""
-        runs = reader.map(lambda row: _shown_run(reader, row), rows)
-        excerpts = self._arguments.excerpts(reader, [*map(_key_and_name, rows)])
+        runs = reader.read_all(lambda row: _snapshot_of_row(reader, row), rows)
+        excerpts = self._arguments.excerpts(reader, [*map(_key_and_workflow, rows)])
         for row, run, excerpt in zip(rows, runs, excerpts, strict=True):
-            self._found.append(_Listed(row[_KEY], run.model_copy(update={"excerpt": excerpt})))
+            self._entries.append(_PageEntry(row[_KEY], run.model_copy(update={"excerpt": excerpt})))
 
     def _matches_failure(self, row: tuple[Any, ...]) -> bool:
-        return reason_in(*(row[column] for column in _READ_FOR_REASON)).id == self._failure
+        return failure_reason_of(*(row[column] for column in _REASON_COLUMNS)).id == self._failure
 
     def page(self) -> Page[RunSnapshot]:
         """Return the collected runs, with the cursor of the next page if there is one."""
-        page = _page(self._found, self._limit)
+        page = _page(self._entries, self._limit)
         if self._oldest_first and page.next_cursor is not None:
             return Page(items=page.items, next_cursor=f"{page.next_cursor}-{self._before}")
         return page
@@ -228,7 +230,7 @@ def last_prunable_key(reader: Reader, filter: Filter) -> int:
     The bound comes from indexes, and saves `prunable_keys` from scanning all newer runs. It covers the top-level runs
     that ended in the filter's period, and the ended children of runs that have several chapters.
     """
-    roots_sql, values = _ended(filter)
+    roots_sql, values = _ended_keys_query(filter)
     # The sum keeps the planner from walking the primary key.
     last_root = reader.rows(f"SELECT coalesce(max(key + 0), 0) FROM ({roots_sql}) e", values)  # noqa: S608 - fixed
     # The last value is the end of the filter's period.
@@ -264,28 +266,28 @@ def count_and_ids(reader: Reader, filter: Filter, dialect: Dialect, also: str, l
     `also` is inserted into the query as text, so it must never contain user input.
     """
     where, values = conditions(filter, dialect)
-    if keys_query := _keys(filter):
+    if keys_query := _candidate_keys_query(filter):
         where, values = [*where, f"r.key IN ({keys_query.sql})"], values + keys_query.values
     sql = f"SELECT count(*) OVER (), r.id FROM runs r WHERE {' AND '.join((also, *where))} ORDER BY r.key LIMIT {limit}"  # noqa: S608
     rows = reader.rows_for_display(sql, values)
     return scalar(rows, 0), [run_id for _, run_id in rows]
 
 
-def _shown_run(reader: Reader, row: tuple[Any, ...]) -> RunSnapshot:
+def _snapshot_of_row(reader: Reader, row: tuple[Any, ...]) -> RunSnapshot:
     """Return the snapshot for a row of ``runs``; for a damaged run, a snapshot of what is readable."""
     try:
-        return snapshot_in(reader, reader.with_requests(row))
+        return read_snapshot(reader, reader.state_of_row(row))
     except CorruptDatabaseError:
         return damaged_run(RunState(*row))
 
 
-def _page(listed: Sequence[_Listed], limit: int) -> Page[Any]:
+def _page(listed: Sequence[_PageEntry], limit: int) -> Page[Any]:
     """Return the first `limit` entries as a page, with a cursor if there are more entries."""
     next_cursor = str(listed[limit - 1].key) if len(listed) > limit else None
-    return Page(items=tuple(entry.shown for entry in listed[:limit]), next_cursor=next_cursor)
+    return Page(items=tuple(entry.item for entry in listed[:limit]), next_cursor=next_cursor)
 
 
-def _read_cursor(cursor: str | None, default: int) -> int:
+def _parse_cursor(cursor: str | None, default: int) -> int:
     """Return the row key in a cursor, or `default` if there is no cursor.
 
     Raises:
@@ -311,7 +313,7 @@ def conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
     values: list[Any] = []
     statuses = _statuses(filter)
     if statuses:
-        where.append(f"r.status IN ({_named(statuses)})")
+        where.append(f"r.status IN ({_status_literals(statuses)})")
         # These conditions follow from the statuses. They are added so that the database uses a partial index.
         if not any(status.is_final for status in statuses):
             where.append(_UNFINISHED)
@@ -332,8 +334,8 @@ def conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
         values += [name, value]
     if filter.text:
         where.append(dialect.mentions)
-        values += 3 * [dialect.pattern_of(_searched(filter.text))]
-    for name, column, operator in _BOUNDS:
+        values += 3 * [dialect.pattern_of(_normalize_search_text(filter.text))]
+    for name, column, operator in _TIME_BOUNDS:
         bound = getattr(filter, name)
         if bound is not None:
             where.append(f"r.{column} {operator} ?")
@@ -363,7 +365,7 @@ def _statuses(filter: Filter) -> tuple[RunStatus, ...]:
     return filter.status or (() if filter.failure is None else (RunStatus.FAILED,))
 
 
-def _named(statuses: Iterable[RunStatus]) -> str:
+def _status_literals(statuses: Iterable[RunStatus]) -> str:
     """Return statuses as SQL literals, so that the query matches the conditions of partial indexes."""
     return ", ".join(f"'{status.value}'" for status in statuses)
 
@@ -373,7 +375,7 @@ class _Subquery(NamedTuple):
     values: list[Any]  # for its placeholders
 
 
-def _keys(filter: Filter) -> _Subquery | None:
+def _candidate_keys_query(filter: Filter) -> _Subquery | None:
     """Return an indexed query for the keys of all runs that may match a filter; None if no index applies.
 
     The query may return further runs: of several labels, it uses only the first.
@@ -381,10 +383,10 @@ def _keys(filter: Filter) -> _Subquery | None:
     if filter.labels:
         name, value = next(iter(filter.labels.items()))
         return _Subquery("SELECT run AS key FROM labels WHERE name = ? AND value = ?", [name, value])
-    return _ended(filter) if filter.ended_after is not None and filter.children is False else None
+    return _ended_keys_query(filter) if filter.ended_after is not None and filter.children is False else None
 
 
-def _ended(filter: Filter) -> _Subquery:
+def _ended_keys_query(filter: Filter) -> _Subquery:
     """Return an indexed query for the keys of the top-level runs that ended in a filter's period."""
     # The index begins with the workflow and the status, so the query lists both even if the filter does not.
     workflow_sql, workflow_values = "IN (SELECT workflow FROM ended_runs)", list[Any]()
@@ -392,7 +394,7 @@ def _ended(filter: Filter) -> _Subquery:
         workflow_sql, workflow_values = "= ?", [filter.workflow]
     sql = (
         f"SELECT key FROM runs WHERE workflow {workflow_sql} "  # noqa: S608 - fixed
-        f"AND status IN ({_named(_statuses(filter) or sorted(FINAL_STATUSES))}) "
+        f"AND status IN ({_status_literals(_statuses(filter) or sorted(FINAL_STATUSES))}) "
         "AND parent IS NULL AND ended_at >= ? AND ended_at < ?"
     )
     return _Subquery(sql, [*workflow_values, *ended_bounds(filter)])
@@ -407,7 +409,7 @@ def ended_bounds(filter: Filter) -> tuple[int, int]:
     )
 
 
-def _searched(text: str, option: str = "text") -> str:
+def _normalize_search_text(text: str, option: str = "text") -> str:
     """Return a search text in the form in which texts are stored, where a symbol replaces NUL characters.
 
     Raises:
@@ -447,14 +449,14 @@ class RequestPage:
         _inboxes: the ranges of the inbox index to read; None until the first read that uses the index.
         _after: the key after which the scan continues.
         _needs_no_slices: whether an index makes it cheap to query the whole remaining range at once.
-        _found: the matches so far. One more than the limit shows that another page follows.
+        _entries: the matches so far. One more than the limit shows that another page follows.
     """
 
     def __init__(self, filter: RequestFilter, limit: int, cursor: str | None, now: int) -> None:
         self._limit = page_size(limit)
         self._filter, self._now = filter, now
         self._inboxes: list[Inbox] | None = None
-        self._after = _read_cursor(cursor, 0)
+        self._after = _parse_cursor(cursor, 0)
         self._where: list[str] = []
         self._values: list[Any] = []
         if filter.open is not None:
@@ -473,8 +475,8 @@ class RequestPage:
             self._where.append(one_of("r.workflow || ''", filter.workflows))
             self._values += filter.workflows
         self._needs_no_slices = filter.open or filter.run_id is not None or not self._where
-        self._found: list[_Listed] = []
-        needs = [] if filter.person is None else [*needs_of(filter.person, now), ("quoted_inbox_names", ())]
+        self._entries: list[_PageEntry] = []
+        needs = [] if filter.person is None else [*eligibility_queries(filter.person, now), ("quoted_inbox_names", ())]
         self.needs = needs if is_indexed(filter) or filter.run_id is not None else None
 
     def _candidates(self, reader: Reader, last_key: int) -> list[tuple[Any, ...]]:
@@ -515,12 +517,12 @@ class RequestPage:
                     query, person, states, self._now, strict=self._filter.strict, workflow=workflow
                 )
             matches = [row for row in matches if may_answer(row.state, person, eligibility_by_workflow[row.workflow])]
-        self._found += [_Listed(row.state.key, wire_request(*row)) for row in matches]
+        self._entries += [_PageEntry(row.state.key, wire_request(*row)) for row in matches]
         # If the query reached its limit, the next call continues within this slice.
         is_slice_done = len(rows) <= self._limit
         self._after = last_key if is_slice_done else rows[-1].state.key
-        return len(self._found) > self._limit or (is_slice_done and last_key == ALL_ROWS)
+        return len(self._entries) > self._limit or (is_slice_done and last_key == ALL_ROWS)
 
     def page(self) -> Page[Request]:
         """Return the collected requests, with the cursor of the next page if there is one."""
-        return _page(self._found, self._limit)
+        return _page(self._entries, self._limit)

@@ -16,7 +16,7 @@ from osprotocol._store.rows import RUN_KEY
 from osprotocol.errors import AmbiguousRunIdError, OSProtocolError, RequestNotFoundError, RunNotFoundError
 from osprotocol.protocol.request import Request
 
-Find = Callable[[Reader, str], RunState]
+RunFinder = Callable[[Reader, str], RunState]
 """A function like `find_run`. The server passes one that finds only the runs that the user may see."""
 
 
@@ -50,7 +50,7 @@ def find_key(reader: Reader, run_id: str) -> int:
     return int(rows[0][RUN_KEY]) if rows else find_run(reader, run_id).key
 
 
-def find_each(reader: Reader, run_ids: Sequence[str], find: Find) -> dict[str, RunState | OSProtocolError]:
+def find_each(reader: Reader, run_ids: Sequence[str], find: RunFinder) -> dict[str, RunState | OSProtocolError]:
     """Look up several ids or prefixes with `find`, and return for each one the run or the error that was raised."""
 
     def find_or_error(run_id: str) -> RunState | OSProtocolError:
@@ -59,7 +59,7 @@ def find_each(reader: Reader, run_ids: Sequence[str], find: Find) -> dict[str, R
         except OSProtocolError as error:
             return error
 
-    return dict(zip(run_ids, reader.map(find_or_error, run_ids), strict=True))
+    return dict(zip(run_ids, reader.read_all(find_or_error, run_ids), strict=True))
 
 
 def find_request(reader: Reader, request_id: str) -> Request:

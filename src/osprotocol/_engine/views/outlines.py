@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from osprotocol._lifecycle.labels import RunLabels
-from osprotocol._lifecycle.snapshot import readable_moment
+from osprotocol._lifecycle.snapshot import readable_datetime
 from osprotocol._store.interface import Reader
 from osprotocol._text.outlines import Outline
 from osprotocol._values.json import encode
@@ -35,5 +35,5 @@ def _outline(row: tuple[Any, ...]) -> Outline:
     """Convert a row whose columns follow the fields of `Outline`, with the labels in place of the title."""
     run_id, workflow, labels, status, started_at, *flags = row
     title = str(RunLabels.parse_or_empty(labels).title or "")
-    started = None if started_at is None else readable_moment(started_at)
+    started = None if started_at is None else readable_datetime(started_at)
     return Outline(run_id, workflow, title, status, started, *map(bool, flags))

@@ -18,11 +18,11 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.pools.parts import LiveParts
 from osprotocol._store.interface import Store
-from osprotocol._store.kept_parts import NUMBERS
+from osprotocol._store.kept_parts import NUMBERS_PER_CLAIM
 from osprotocol._store.reader import Need, Reader
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._values.json import decode
-from osprotocol._values.redaction import hide, mark_of
+from osprotocol._values.redaction import mask_declared_secrets, secrets_schema_of
 from osprotocol._values.type_metadata import contains_metadata, split_json
 from osprotocol.engine import Listener, Update
 from osprotocol.errors import RunNotFoundError
@@ -31,15 +31,19 @@ from osprotocol.protocol.events import Part
 T = TypeVar("T")
 
 _ROWS_AT_ONCE = 100
-_SOON_S = 0.05
-"""The polling interval right after any activity. It doubles while nothing happens, up to `_LATER_S`."""
-_LATER_S = 0.2
+_MIN_POLL_S = 0.05
+"""The polling interval right after any activity. It doubles while nothing happens, up to `_MAX_POLL_S`."""
+_MAX_POLL_S = 0.2
 
 
 def parts_in(data: str, fully: bool | None) -> list[Any]:
     """Decode a stored JSON list of parts. If `fully` is true, mask what each part's type metadata declares secret."""
     parts: list[Any] = decode(data)
-    return list(map(hide, parts, map(mark_of, split_json(data)))) if fully and contains_metadata(data) else parts
+    return (
+        list(map(mask_declared_secrets, parts, map(secrets_schema_of, split_json(data))))
+        if fully and contains_metadata(data)
+        else parts
+    )
 
 
 class RunFollower(ABC, Generic[T]):
@@ -57,14 +61,14 @@ class RunFollower(ABC, Generic[T]):
         self.has_more = self.is_over = False
         self._wakeup = asyncio.Event()
         self._owner = run.owner
-        self._pause_s = _SOON_S
+        self._poll_interval_s = _MIN_POLL_S
 
     @abstractmethod
     def read(self, reader: Reader) -> list[T]:
         """Return the items that are new since the last call.
 
         The call may be interrupted at a query and repeated, so it must not advance before its last query; see
-        `Reader.together`.
+        `Reader.read_together`.
         """
 
     def load(self, reader: Reader, *needs: Need) -> RunState:
@@ -85,7 +89,7 @@ class RunFollower(ABC, Generic[T]):
 
     def _on_update(self, update: Update | None) -> None:
         """Wake the reader because the run has changed."""
-        self._pause_s = _SOON_S
+        self._poll_interval_s = _MIN_POLL_S
         self._wakeup.set()
 
     async def follow(
@@ -118,11 +122,11 @@ class RunFollower(ABC, Generic[T]):
                 if batch or not self.has_more:
                     yield batch
                 if batch or self.has_more:
-                    self._pause_s = _SOON_S
+                    self._poll_interval_s = _MIN_POLL_S
                     await asyncio.sleep(0)  # a local read never suspends, so a long stream would block the event loop
                 elif not self.is_over:
                     await self._wait(must_poll=self._owner not in (None, store.owned.worker_key))
-                    self._pause_s = min(2 * self._pause_s, _LATER_S)
+                    self._poll_interval_s = min(2 * self._poll_interval_s, _MAX_POLL_S)
         finally:
             stop_listening()
             del live.run_by_wakeup[self._wakeup]
@@ -131,7 +135,7 @@ class RunFollower(ABC, Generic[T]):
         """Wait for a wakeup, or with `must_poll` for at most the polling interval."""
         # This avoids `asyncio.timeout`, which the pytest fixture would mistake for a deadline of the code that is
         # reading.
-        timer = asyncio.get_running_loop().call_later(self._pause_s, self._wakeup.set) if must_poll else None
+        timer = asyncio.get_running_loop().call_later(self._poll_interval_s, self._wakeup.set) if must_poll else None
         try:
             await self._wakeup.wait()
         finally:
@@ -139,7 +143,7 @@ class RunFollower(ABC, Generic[T]):
                 timer.cancel()
 
 
-class _OpenStream(NamedTuple):
+class _OpenTry(NamedTuple):
     """The read position in a try whose end the reader has not seen yet."""
 
     last: Part  # the newest part that was returned
@@ -153,40 +157,40 @@ class PartsReader(RunFollower[Part]):
     After the last part of a try, it returns a `Part` with `ended`. If `fully` is true, declared secrets are masked.
 
     Attributes:
-        _last: the number up to which parts have been read.
-        _ended_before: by step position, the number of the last end marker that existed at the first read. Those tries
-            are skipped. It is None before the first read.
-        _open: by step position, the tries of which parts have been returned, but not the end.
+        _last_number: the number up to which parts have been read.
+        _initial_end_by_position: by step position, the number of the last end marker that existed at the first read.
+            Those tries are skipped. It is None before the first read.
+        _open_try_by_position: by step position, the tries of which parts have been returned, but not the end.
     """
 
     def __init__(self, run: RunState, *, fully: bool = False) -> None:
         super().__init__(run)
-        self._last, self._fully = 0, fully
-        self._ended_before: dict[str, int] | None = None
-        self._open: dict[str, _OpenStream] = {}
+        self._last_number, self._fully = 0, fully
+        self._initial_end_by_position: dict[str, int] | None = None
+        self._open_try_by_position: dict[str, _OpenTry] = {}
 
     def read(self, reader: Reader) -> list[Part]:
-        state = self.load(reader, ("parts_of_run", (self.key, self._last, _ROWS_AT_ONCE)))
+        state = self.load(reader, ("parts_of_run", (self.key, self._last_number, _ROWS_AT_ONCE)))
         # The first number of the current claim, or of the next claim if no worker owns the run.
-        first_live_number = (state.epoch + (state.owner is None)) * NUMBERS
-        is_rewound = self._last >= (state.epoch + 1) * NUMBERS  # a failover has lost the claim
-        if self._ended_before is None or is_rewound:
-            self._ended_before = dict(reader.rows("ended_parts", (self.key,)))
-            self._last = first_live_number - 1
-        rows = reader.rows("parts_of_run", (self.key, self._last, _ROWS_AT_ONCE))
-        parts = [part for row in rows for part in self._take(*row)]
+        first_live_number = (state.epoch + (state.owner is None)) * NUMBERS_PER_CLAIM
+        is_rewound = self._last_number >= (state.epoch + 1) * NUMBERS_PER_CLAIM  # a failover has lost the claim
+        if self._initial_end_by_position is None or is_rewound:
+            self._initial_end_by_position = dict(reader.rows("ended_parts", (self.key,)))
+            self._last_number = first_live_number - 1
+        rows = reader.rows("parts_of_run", (self.key, self._last_number, _ROWS_AT_ONCE))
+        parts = [part for row in rows for part in self._consume_row(*row)]
         self.has_more = len(rows) == _ROWS_AT_ONCE
         if not self.has_more:
             self.is_over = state.is_final
             # A try of an earlier claim is over, even if its worker died before it stored an end marker.
             parts += [
-                self._end(position)
-                for position, (last, _) in list(self._open.items())
+                self._end_try(position)
+                for position, (last, _) in list(self._open_try_by_position.items())
                 if last.number < first_live_number
             ]
         return parts
 
-    def _take(
+    def _consume_row(
         self, number: int, position: str, step: str, attempt: int, sent_before: int, data: str | None
     ) -> list[Part]:
         """Return the parts in a row of the query ``parts_of_run``, and advance the read position.
@@ -200,26 +204,32 @@ class PartsReader(RunFollower[Part]):
             data: a JSON list of parts; None for the marker that ends a try. An empty list is a marker for `stream.py`,
                 and is ignored here.
         """
-        assert self._ended_before is not None
+        assert self._initial_end_by_position is not None
         values = [] if data is None else parts_in(data, self._fully)
-        self._last = number + max(len(values) - 1, 0)
-        if number <= self._ended_before.get(position, 0) or data == "[]":
+        self._last_number = number + max(len(values) - 1, 0)
+        if number <= self._initial_end_by_position.get(position, 0) or data == "[]":
             return []
         parts: list[Part] = []
         sent = 0
-        if position in self._open:
-            last, sent = self._open[position]
+        if position in self._open_try_by_position:
+            last, sent = self._open_try_by_position[position]
             # The open try ends with its end marker, or with a row of another try or claim.
-            if data is None or last.attempt != attempt or last.number // NUMBERS != number // NUMBERS:
-                parts, sent = [self._end(position)], 0
+            if (
+                data is None
+                or last.attempt != attempt
+                or last.number // NUMBERS_PER_CLAIM != number // NUMBERS_PER_CLAIM
+            ):
+                parts, sent = [self._end_try(position)], 0
         missed = sent_before - sent
         for part_number, value in enumerate(values, number):
             parts.append(Part(number=part_number, step=step, key=position, attempt=attempt, data=value, missed=missed))
             missed = 0
         if values:
-            self._open[position] = _OpenStream(parts[-1], sent_before + len(values))
+            self._open_try_by_position[position] = _OpenTry(parts[-1], sent_before + len(values))
         return parts
 
-    def _end(self, position: str) -> Part:
+    def _end_try(self, position: str) -> Part:
         """Forget the open try at a position, and return the `Part` that reports its end."""
-        return self._open.pop(position).last.model_copy(update={"data": None, "missed": 0, "ended": True})
+        return self._open_try_by_position.pop(position).last.model_copy(
+            update={"data": None, "missed": 0, "ended": True}
+        )

@@ -10,7 +10,7 @@ from __future__ import annotations
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.versions import Peer, declared_queues, definitions_in, known_in, queues_in
+from osprotocol._runtime.versions import Peer, declared_queues, definitions_in, imported_definitions_in, queues_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.pauses import PausedRun, Pauses
 from osprotocol._store.queries import scalar
@@ -65,7 +65,7 @@ def workers_of(reader: Reader, kind: PauseKind, name: str) -> list[Peer]:
     workflows_in_queue = {
         workflow
         for peer in peers
-        for workflow, definition in known_in(peer.accepts).items()
+        for workflow, definition in imported_definitions_in(peer.accepts).items()
         if definition.queue == name
     }
 
@@ -86,10 +86,10 @@ def _has_workflow(peer: Peer, name: str) -> bool:
     A recent worker may execute any workflow that it has imported, because a start can choose one of its queues.
     """
     _, served = definitions_in(peer.workflows, peer.accepts)
-    return name in served or (peer.format > FIRST_FORMAT and name in known_in(peer.accepts))
+    return name in served or (peer.format > FIRST_FORMAT and name in imported_definitions_in(peer.accepts))
 
 
-def pause_of(reader: Reader, run: RunState) -> PausedRun | None:
+def find_paused_run(reader: Reader, run: RunState) -> PausedRun | None:
     """Return the run or nearest ancestor whose queue or workflow is paused, with that pause; otherwise None."""
     if not (pauses := stored_pauses(reader)):
         return None

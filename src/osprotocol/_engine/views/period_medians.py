@@ -29,7 +29,7 @@ class Median(NamedTuple):
     is_estimate: bool
 
 
-def runs_in(histogram: Histogram) -> int:
+def count_runs_in(histogram: Histogram) -> int:
     """Return how many runs a histogram counts."""
     return sum(column.completed + column.failed + column.cancelled for column in histogram.columns)
 
@@ -43,7 +43,7 @@ def median_duration(reader: Reader, histogram: Histogram, workflows: Collection[
             child runs, and failed or cancelled runs that a retry or fork continues.
         workflows: the names of the workflows; None for all.
     """
-    run_count = runs_in(histogram)
+    run_count = count_runs_in(histogram)
     if not run_count:
         return None
     # Sample the runs whose `ended_at` is a multiple of the stride. That spreads the sample evenly over the period, and
@@ -52,16 +52,18 @@ def median_duration(reader: Reader, histogram: Histogram, workflows: Collection[
     stride = 1 if run_count <= SAMPLED_RUNS else (run_count // SAMPLED_RUNS) | 1
     if stride % 5 == 0:
         stride += 2
-    durations = _lengths(reader, histogram, workflows, stride)
+    durations = _sample_durations(reader, histogram, workflows, stride)
     if not durations and stride > 1:  # all runs ended at a few instants, as after a bulk action
-        durations = _lengths(reader, histogram, workflows, 1)
+        durations = _sample_durations(reader, histogram, workflows, 1)
     median = median_ms(durations)
     return (
         None if median is None else Median(median, is_estimate=run_count > SAMPLED_RUNS and len(durations) < run_count)
     )
 
 
-def _lengths(reader: Reader, histogram: Histogram, workflows: Collection[str] | None, stride: int) -> list[int]:
+def _sample_durations(
+    reader: Reader, histogram: Histogram, workflows: Collection[str] | None, stride: int
+) -> list[int]:
     """Return the durations in microseconds of the histogram's runs whose `ended_at` is a multiple of `stride`."""
     workflow_condition = "1 = 1" if workflows is None else one_of("workflow", workflows)
     # Only fixed text is joined here; the caller's values are bound.
@@ -76,7 +78,7 @@ AND (status = 'completed' OR coalesce(successor, '') = '') AND started_at IS NOT
     return [duration_us for (duration_us,) in reader.rows(sql, (*(workflows or ()), start, end, stride, stride))]
 
 
-class Answers(NamedTuple):
+class AnswerTimes(NamedTuple):
     """How long people took to answer the requests of a period.
 
     Attributes:
@@ -94,7 +96,7 @@ class Answers(NamedTuple):
         return None if median is None else Median(median, self.is_sample)
 
 
-def answers_since(reader: Reader, since: int) -> Answers:
+def answers_since(reader: Reader, since: int) -> AnswerTimes:
     """Return the waits of the requests that were answered at or after `since`, among the newest `SAMPLED_REQUESTS`."""
     rows = reader.rows("newest_answers", (SAMPLED_REQUESTS,))
     waits_us_by_workflow: dict[str, list[int]] = {}
@@ -103,10 +105,10 @@ def answers_since(reader: Reader, since: int) -> Answers:
             waits_us_by_workflow.setdefault(workflow, []).append(closed_at - opened_at)
     # If even the oldest row was answered within the period, the limit has probably cut off further answers.
     is_cut_off = len(rows) == SAMPLED_REQUESTS and rows[-1][-1] >= since
-    return Answers(waits_us_by_workflow, is_cut_off)
+    return AnswerTimes(waits_us_by_workflow, is_cut_off)
 
 
-class Figures(NamedTuple):
+class DashboardFigures(NamedTuple):
     """The numbers that the dashboard shows beside a histogram.
 
     Attributes:
@@ -120,7 +122,7 @@ class Figures(NamedTuple):
     in_progress: int
 
 
-def figures_beside(reader: Reader, histogram: Histogram, workflows: Collection[str] | None) -> Figures:
+def figures_beside(reader: Reader, histogram: Histogram, workflows: Collection[str] | None) -> DashboardFigures:
     """Return the numbers to show beside a histogram of the given workflows, or of all workflows for None."""
     reads: list[Callable[[], Any]] = [
         lambda: median_duration(reader, histogram, workflows),
@@ -128,10 +130,10 @@ def figures_beside(reader: Reader, histogram: Histogram, workflows: Collection[s
         lambda: reader.rows("count_runs"),
     ]
     # `map` lets the three reads share one round trip.
-    duration, answers, counts = reader.map(lambda read: read(), reads)
+    duration, answers, counts = reader.read_all(lambda read: read(), reads)
     in_progress = sum(
         runs
         for workflow, status, runs, _ in counts
         if status == RunStatus.IN_PROGRESS.value and (workflows is None or workflow in workflows)
     )
-    return Figures(duration, answers.median(workflows), in_progress)
+    return DashboardFigures(duration, answers.median(workflows), in_progress)

@@ -20,16 +20,16 @@ from typing import NamedTuple
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._engine.runs.step_limit_state import LimitState
-from osprotocol._engine.views.durations import Ended, count_of, median_ms, read_ended
+from osprotocol._engine.views.durations import EndedRun, median_ms, sample_ended_runs, weighted_count
 from osprotocol._engine.views.pauses import read_pauses
-from osprotocol._engine.views.step_limits import QueuedSteps, sum_up
+from osprotocol._engine.views.step_limits import QueuedSteps, summarize_queued_steps
 from osprotocol._engine.views.workers import unserved_queue
 from osprotocol._foundation.clock import US_PER_MS, to_datetime
 from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.snapshot import retrying_of
 from osprotocol._lifecycle.state import RequestState
-from osprotocol._runtime.versions import Peer, definitions_in, known_in
+from osprotocol._runtime.versions import Peer, definitions_in, imported_definitions_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.reader import Need
 from osprotocol._values.json import decode_or
@@ -44,7 +44,7 @@ The query returns only the start, because the error that follows may be long.
 """
 
 
-class _Group(NamedTuple):
+class _RunGroup(NamedTuple):
     """A row of the query ``unfinished_groups``: unfinished runs with the same owner that the same workers can execute.
 
     Attributes:
@@ -74,7 +74,7 @@ class _Group(NamedTuple):
     step_limited_since: int | None
 
 
-class _Retry(NamedTuple):
+class _RetryingRun(NamedTuple):
     """A run that is retrying. Tuples sort by the time of the latest failure.
 
     Attributes:
@@ -120,9 +120,9 @@ class _Lane:
     unserved: int = 0
     is_queue_unserved: bool = False
     is_chosen: bool = False
-    retries: list[_Retry] = field(default_factory=list)
+    retries: list[_RetryingRun] = field(default_factory=list)
     attention: list[_AttentionRequest] = field(default_factory=list)
-    ended: list[Ended] = field(default_factory=list)
+    ended: list[EndedRun] = field(default_factory=list)
 
 
 def read_queues(
@@ -138,63 +138,67 @@ def read_queues(
         is_alive: returns whether the process of the worker with a key is alive.
         workflows: the workflows to include; None for all.
     """
-    reader.fetch(first_needs(now, workflows))
-    return _QueueStatusReader(reader, now, is_alive, workflows).read()
+    reader.fetch(initial_queries(now, workflows))
+    return _QueueHealthReader(reader, now, is_alive, workflows).read()
 
 
-def first_needs(now: int, workflows: Collection[str] | None) -> list[Need]:
+def initial_queries(now: int, workflows: Collection[str] | None) -> list[Need]:
     """Return the queries with which `read_queues` begins, so that a caller can fetch them together with its own."""
     fixed_queries = "living_workers", "code_of_workers", "pauses", "open_attention", "all_schedules"
-    return [("unfinished_groups", (now,)), *((query, ()) for query in fixed_queries), *_ended_needs(workflows)]
+    return [
+        ("unfinished_groups", (now,)),
+        *((query, ()) for query in fixed_queries),
+        *_ended_workflow_queries(workflows),
+    ]
 
 
-def _ended_needs(workflows: Collection[str] | None) -> list[Need]:
+def _ended_workflow_queries(workflows: Collection[str] | None) -> list[Need]:
     """Return the queries for the names of those workflows that have ended runs."""
     if workflows is None:
         return [("ended_workflows", ())]
     return [("ended_workflow", (name,)) for name in workflows]
 
 
-class _QueueStatusReader:
+class _QueueHealthReader:
     """Collects the lanes for one call of `read_queues`.
 
     Attributes:
-        _wanted: the workflows to include; None for all.
+        _wanted_workflows: the workflows to include; None for all.
         _peers: the workers whose rows say that they are alive.
-        _died_at: by key, the last heartbeat of each of those workers whose process is in fact dead.
-        _alive: the other workers in `_peers`.
+        _died_at_by_worker: by key, the last heartbeat of each of those workers whose process is in fact dead.
+        _live_peers: the other workers in `_peers`.
         _lanes: the lanes by workflow and queue.
-        _declared: the declared queue of each workflow.
+        _declared_queue_by_workflow: the declared queue of each workflow.
     """
 
     def __init__(
         self, reader: Reader, now: int, is_alive: Callable[[int], bool], workflows: Collection[str] | None
     ) -> None:
-        self._wanted = workflows
+        self._wanted_workflows = workflows
         self._reader, self._now, self._load = reader, now, cache(reader.load)
         self._peers = list(map(Peer._make, reader.rows_for_display("living_workers")))
-        self._died_at = {peer.key: peer.seen_at for peer in self._peers if not is_alive(peer.key)}
-        self._alive = [peer for peer in self._peers if peer.key not in self._died_at]
+        self._died_at_by_worker = {peer.key: peer.seen_at for peer in self._peers if not is_alive(peer.key)}
+        self._live_peers = [peer for peer in self._peers if peer.key not in self._died_at_by_worker]
         self._lanes = defaultdict[tuple[str, str], _Lane](_Lane)
         # Later entries override earlier ones. So the newest worker decides which queue a workflow declares, and a live
         # worker takes precedence over one that has left.
         accepts_columns = [accepts for _, accepts in reader.rows_for_display("code_of_workers")]
-        accepts_columns += [peer.accepts for peer in self._alive]
-        self._declared = {
+        accepts_columns += [peer.accepts for peer in self._live_peers]
+        self._declared_queue_by_workflow = {
             name: definitions[name].queue
-            for definitions in map(known_in, accepts_columns)
+            for definitions in map(imported_definitions_in, accepts_columns)
             for name in self._wanted_in(definitions)
         }
 
     def _is_wanted(self, workflow: str) -> bool:
-        return self._wanted is None or workflow in self._wanted
+        return self._wanted_workflows is None or workflow in self._wanted_workflows
 
     def _wanted_in(self, names: Collection[str]) -> Collection[str]:
-        return names if self._wanted is None else [name for name in self._wanted if name in names]
+        return names if self._wanted_workflows is None else [name for name in self._wanted_workflows if name in names]
 
     def _lane(self, workflow: str, chosen_queue: str | None = None) -> _Lane:
         """Return a workflow's lane in the chosen queue, or else in its declared queue. Create it if needed."""
-        lane = self._lanes[workflow, chosen_queue or self._declared.get(workflow, DEFAULT_QUEUE)]
+        lane = self._lanes[workflow, chosen_queue or self._declared_queue_by_workflow.get(workflow, DEFAULT_QUEUE)]
         lane.is_chosen |= chosen_queue is not None
         return lane
 
@@ -203,8 +207,12 @@ class _QueueStatusReader:
         # This comes first, because it may learn a workflow's declared queue from the labels of a run.
         self._add_unfinished()
         self._add_schedules()
-        workflows = [workflow for need in _ended_needs(self._wanted) for (workflow,) in reader.rows_for_display(*need)]
-        for run in read_ended(reader, workflows, self._now, 1):
+        workflows = [
+            workflow
+            for need in _ended_workflow_queries(self._wanted_workflows)
+            for (workflow,) in reader.rows_for_display(*need)
+        ]
+        for run in sample_ended_runs(reader, workflows, self._now, 1):
             self._lane(run.workflow, run.queue).ended.append(run)
         for peer in self._peers:
             selected, _ = definitions_in(peer.workflows, peer.accepts)
@@ -214,7 +222,7 @@ class _QueueStatusReader:
             self._lane(workflow)
         self._add_paused(pauses)
         lanes = sorted((workflow, queue) for workflow, queue in self._lanes if self._is_wanted(workflow))
-        return reader.map(lambda lane: self._shown(*lane, pauses), lanes)
+        return reader.read_all(lambda lane: self._health_of(*lane, pauses), lanes)
 
     def _add_schedules(self) -> None:
         """Create a lane for each schedule, and count a tick that is due as a ready run."""
@@ -232,19 +240,19 @@ class _QueueStatusReader:
 
     def _add_unfinished(self) -> None:
         read_rows = self._reader.rows_for_display
-        groups = list(map(_Group._make, read_rows("unfinished_groups", (self._now,))))
+        groups = list(map(_RunGroup._make, read_rows("unfinished_groups", (self._now,))))
         groups = [group for group in groups if self._is_wanted(group.workflow)]
         self._reader.prefetch("load_run", ((group.key,) for group in groups if group.owner is None))
         for group in groups:
             if group.owner is None:
                 with suppress(CorruptDatabaseError):  # lists and `osp doctor` report the damage
-                    self._find_workers(group)
+                    self._count_unserved(group)
             self._count(group)
-        self._add_troubled(has_retries=any(group.retrying for group in groups))
+        self._add_retries_and_attention(has_retries=any(group.retrying for group in groups))
         if any(group.step_limited for group in groups):
             self._add_queued_steps()
 
-    def _count(self, group: _Group) -> None:
+    def _count(self, group: _RunGroup) -> None:
         """Add the waiting and executing runs of a group to their lane."""
         lane = self._lane(group.workflow, group.queue)
         if group.limited_since is not None:
@@ -253,8 +261,8 @@ class _QueueStatusReader:
             lane.limited_by_instant[group.step_limited_since] += group.step_limited
         if group.ready_since is not None:
             lane.ready_by_instant[group.ready_since] += group.ready
-        if group.owner in self._died_at:  # a dead worker's runs count as ready, even before they are released
-            lane.ready_by_instant[self._died_at[group.owner]] += group.runs
+        if group.owner in self._died_at_by_worker:  # a dead worker's runs count as ready, even before they are released
+            lane.ready_by_instant[self._died_at_by_worker[group.owner]] += group.runs
         elif group.owner is not None:
             lane.executing += group.runs
 
@@ -262,37 +270,37 @@ class _QueueStatusReader:
         for workflow, queue, steps, since, *limit in self._reader.rows_for_display("limited_steps"):
             self._lane(workflow, queue).queued_steps.append(QueuedSteps(steps, since, LimitState._make(limit)))
 
-    def _add_troubled(self, *, has_retries: bool) -> None:
+    def _add_retries_and_attention(self, *, has_retries: bool) -> None:
         """Add the runs that are retrying, and the open attention requests, to their lanes."""
         read_rows = self._reader.rows_for_display
         for workflow, queue, key, paused_us, retrying_json in read_rows("retrying_runs") if has_retries else ():
             if match := _RETRY_TIMES.match(retrying_json):
                 since, failed_at, until = map(int, match.groups())
-                self._lane(workflow, queue).retries.append(_Retry(failed_at, key, since, until + paused_us))
+                self._lane(workflow, queue).retries.append(_RetryingRun(failed_at, key, since, until + paused_us))
         for workflow, queue, opened_at, request_id, key in read_rows("open_attention"):
             if workflow is not None:
                 self._lane(workflow, queue).attention.append(_AttentionRequest(opened_at, request_id, key))
 
-    def _find_workers(self, group: _Group) -> None:
+    def _count_unserved(self, group: _RunGroup) -> None:
         """Count the runs of an unclaimed group as unserved if no live worker can execute its newest run."""
         run = self._load(group.key)
-        if run is None or any(peer.definition_for(run, self._load) for peer in self._alive):
+        if run is None or any(peer.definition_for(run, self._load) for peer in self._live_peers):
             return
         if group.queue is None:
             # If no worker has ever had the workflow, use the queue that it declared when the run started.
             declared_queue = RunLabels.parse_or_empty(run.labels).declared_queue
-            self._declared.setdefault(run.workflow, declared_queue or DEFAULT_QUEUE)
+            self._declared_queue_by_workflow.setdefault(run.workflow, declared_queue or DEFAULT_QUEUE)
         lane = self._lane(group.workflow, group.queue)
         lane.unserved += group.moving
         lane.is_queue_unserved |= group.moving > 0 and unserved_queue(self._reader, run) is not None
 
-    def _shown(self, workflow: str, queue: str, pauses: list[PauseInfo]) -> QueueHealth:
+    def _health_of(self, workflow: str, queue: str, pauses: list[PauseInfo]) -> QueueHealth:
         """Return the wire form of a lane."""
         lane, now = self._lanes[workflow, queue], self._now
-        is_declared = queue == self._declared.get(workflow, DEFAULT_QUEUE)
+        is_declared = queue == self._declared_queue_by_workflow.get(workflow, DEFAULT_QUEUE)
         workers = (
             peer
-            for peer in self._alive
+            for peer in self._live_peers
             if (is_declared and workflow in definitions_in(peer.workflows, peer.accepts)[0])
             or (lane.is_chosen and peer.serves(workflow, queue))
         )
@@ -303,20 +311,20 @@ class _QueueStatusReader:
             oldest_wait_ms=(now - min([now, *lane.ready_by_instant])) // US_PER_MS,
             limited=lane.limited_by_instant.total(),
             oldest_limited_ms=(now - min([now, *lane.limited_by_instant])) // US_PER_MS,
-            limited_steps=sum_up(lane.queued_steps, now),
+            limited_steps=summarize_queued_steps(lane.queued_steps, now),
             executing=lane.executing,
-            retrying=self._retries(lane.retries),
-            stopped=self._stopped(lane.attention) if lane.attention else None,
+            retrying=self._summarize_retries(lane.retries),
+            stopped=self._summarize_attention(lane.attention) if lane.attention else None,
             pauses=tuple(pause for pause in pauses if pause.name == (queue if pause.kind == "queue" else workflow)),
             workers=tuple(peer.id for peer in workers if peer.takes_runs(now)),
             unserved=lane.unserved,
             is_queue_unserved=lane.is_queue_unserved,
-            completed_last_hour=count_of(lane.ended, "completed"),
-            failed_last_hour=count_of(lane.ended, "failed"),
-            median_ms=median_ms(run.length_us for run in lane.ended if run.status == "completed"),
+            completed_last_hour=weighted_count(lane.ended, "completed"),
+            failed_last_hour=weighted_count(lane.ended, "failed"),
+            median_ms=median_ms(run.duration_us for run in lane.ended if run.status == "completed"),
         )
 
-    def _retries(self, retries: list[_Retry]) -> Retries | None:
+    def _summarize_retries(self, retries: list[_RetryingRun]) -> Retries | None:
         """Summarize a lane's retrying runs, with the latest failure as an example; None if no failure can be read."""
         for newest in sorted(retries, reverse=True):
             with suppress(CorruptDatabaseError):  # fall back to the next most recent failure
@@ -332,7 +340,7 @@ class _QueueStatusReader:
                     )
         return None
 
-    def _stopped(self, attention: list[_AttentionRequest]) -> Stopped:
+    def _summarize_attention(self, attention: list[_AttentionRequest]) -> Stopped:
         """Summarize a lane's open attention requests, with the newest as an example."""
         since, newest_id = min(attention).opened_at, max(attention).id
         [request] = map(RequestState._make, self._reader.rows_for_display("request_by_id", (newest_id,)))

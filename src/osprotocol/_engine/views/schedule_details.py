@@ -10,7 +10,7 @@ from collections import defaultdict
 from typing import NamedTuple
 
 from osprotocol._lifecycle.labels import RunLabels
-from osprotocol._lifecycle.schedules import LABEL, Schedule, UnfinishedRun, overlapped_runs, ticks_for_trigger
+from osprotocol._lifecycle.schedules import SCHEDULE_LABEL, Schedule, UnfinishedRun, overlapped_runs, ticks_for_trigger
 from osprotocol._lifecycle.snapshot import damaged_run, snapshot_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.interface import Reader
@@ -43,7 +43,7 @@ def read_schedule_details(reader: Reader, now: int) -> dict[str, ScheduleDetails
     schedules = [Schedule._make(row) for row in reader.rows("all_schedules")]
     unfinished_by_schedule = defaultdict[str | None, list[UnfinishedRun]](list)
     for run in map(UnfinishedRun._make, reader.rows("all_unfinished_scheduled_runs")):
-        unfinished_by_schedule[RunLabels.parse_or_empty(run.labels).user.get(LABEL)].append(run)
+        unfinished_by_schedule[RunLabels.parse_or_empty(run.labels).user.get(SCHEDULE_LABEL)].append(run)
     last_ids = [schedule.run for schedule in schedules if schedule.run is not None]
     last_states = map(run_of_row, reader.rows_for_display("runs_among", (encode(last_ids),)))
     run_by_id = {state.id: _snapshot(state) for state in last_states}

@@ -33,7 +33,7 @@ def all_schedules(reader: Reader, now: int) -> list[ScheduleInfo]:
     return _infos_of(reader, [Schedule._make(row) for row in reader.rows("all_schedules")], now)
 
 
-def info_of(reader: Reader, schedule: Schedule, now: int) -> ScheduleInfo:
+def schedule_info(reader: Reader, schedule: Schedule, now: int) -> ScheduleInfo:
     """Return a schedule in its wire form."""
     return _infos_of(reader, [schedule], now)[0]
 
@@ -66,7 +66,7 @@ def _info(schedule: Schedule, now: int, served_workflows: Collection[str], is_bl
     overdue_at = _overdue_at(schedule, now)
     if schedule.next_at is not None:
         try:
-            ticks = list(islice(schedule.timing.after(max(now, schedule.settled_at)), _NEXT_TICKS))
+            ticks = list(islice(schedule.timing.ticks_after(max(now, schedule.settled_at)), _NEXT_TICKS))
         except Exception as raised:  # noqa: BLE001 - one schedule must not hide the others
             error = describe(raised)
     problem = None if schedule.paused_at else _problem(schedule, error, overdue_at is not None, served_workflows)
@@ -121,13 +121,15 @@ def _repeatedly_skipped_for(schedule: Schedule) -> str | None:
     return schedule.skipped_for if schedule.skipped_in_a_row >= _REPEATED_SKIPS else None
 
 
-def skipping_since(reader: Reader) -> dict[str, int]:
+def read_skipping_since(reader: Reader) -> dict[str, int]:
     """Return by name, for each schedule whose latest ticks were skipped, the instant of the first of those ticks."""
     schedules = map(Schedule._make, reader.rows("all_schedules"))
-    return {schedule.name: tick for schedule in schedules if (tick := _first_skipped(reader, schedule)) is not None}
+    return {
+        schedule.name: tick for schedule in schedules if (tick := _first_skipped_tick(reader, schedule)) is not None
+    }
 
 
-def _first_skipped(reader: Reader, schedule: Schedule) -> int | None:
+def _first_skipped_tick(reader: Reader, schedule: Schedule) -> int | None:
     """Return the first tick of a schedule's current series of skipped ticks.
 
     That instant is not stored, so it is computed as the first tick after the schedule's last run was created. The
@@ -138,6 +140,6 @@ def _first_skipped(reader: Reader, schedule: Schedule) -> int | None:
     run = reader.find(schedule.run or "") or reader.find(schedule.skipped_for or "")
     after = schedule.since if run is None else max(schedule.since, run.created_at)
     try:
-        return min(next(iter(schedule.timing.after(after))), schedule.settled_at)
+        return min(next(iter(schedule.timing.ticks_after(after))), schedule.settled_at)
     except Exception:  # noqa: BLE001 - a rule that cannot be computed here is reported as the schedule's problem
         return None

@@ -13,13 +13,13 @@ from collections.abc import Sequence
 from typing import Any
 
 from osprotocol._engine.runs import admission, deadlocks
-from osprotocol._engine.views.events import shown_event, waiting_below
+from osprotocol._engine.views.events import waits_of_descendants, wire_event_or_damage
 from osprotocol._engine.views.holds import describe_held_slots, describe_queue_pause
-from osprotocol._engine.views.step_limits import describe_outlasting_threads, limit_waits_of, wire_wait
+from osprotocol._engine.views.step_limits import describe_abandoned_threads, limit_waits_of, wire_wait
 from osprotocol._engine.views.workers import describe_unserved, has_worker, unserved_queue
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.formats import FIRST_FORMAT
-from osprotocol._lifecycle.holds import hold_on
+from osprotocol._lifecycle.holds import hold_reason_of
 from osprotocol._lifecycle.snapshot import damaged_request, damaged_run, request_of, snapshot_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.versions import Peer, starved_runs_in
@@ -35,7 +35,7 @@ from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
-_COUNTED_AHEAD = 1_000
+_MAX_COUNTED_AHEAD = 1_000
 """Up to how many runs ahead of a queued run are counted. The cost of counting grows with the length of the queue."""
 
 
@@ -46,41 +46,43 @@ class StoredUpdate(Update):
         state: the run's stored state after the change.
         records: the events of the change as they are stored; `events` returns their wire form.
         is_damaged: the record of the run's result is damaged. The rest of the run can still be read.
-        _kept: the snapshot, if `keep` or `preload` has read it in advance.
+        _cached_snapshot: the snapshot, if `switch_reader` or `preload` has read it in advance.
     """
 
-    __slots__ = ("_kept", "_reader", "is_damaged", "records", "state")
+    __slots__ = ("_cached_snapshot", "_reader", "is_damaged", "records", "state")
 
     def __init__(self, reader: Reader, state: RunState, events: Sequence[Event] = (), reply: Any = None) -> None:
         self._reader, self.state, self.records = reader, state, events
         self.run_id, self.status, self.event, self.reply = state.id, state.status, state.event, reply
         self.result = None
         self.is_damaged = self.may_rewind = False
-        self._kept: RunSnapshot | None = None
+        self._cached_snapshot: RunSnapshot | None = None
         if state.status is RunStatus.COMPLETED:
             for event in reversed(events):
                 if event.type == "run.completed":
                     self.result = event.value
                     break
 
-    def keep(self, reader: Reader) -> None:
+    def switch_reader(self, reader: Reader) -> None:
         """Read and cache the snapshot with the current reader, and use `reader` for all later reads.
 
         Call this on an update that was made with a pooled reader, before that reader returns to its pool.
         """
-        self._kept, self._reader = self.read(), reader
+        self._cached_snapshot, self._reader = self.read(), reader
 
     async def preload(self, readers: ReaderPool) -> None:
         """Read and cache the snapshot through the pool, so that a hanging database cannot block the event loop."""
-        if self._kept is None and not self.is_damaged:
-            self._kept = await readers.read_small(lambda reader: StoredUpdate(reader, self.state).read(), needs=())
+        if self._cached_snapshot is None and not self.is_damaged:
+            self._cached_snapshot = await readers.read_small(
+                lambda reader: StoredUpdate(reader, self.state).read(), needs=()
+            )
 
     def read(self) -> RunSnapshot:
-        if self._kept is not None:
-            return self._kept
+        if self._cached_snapshot is not None:
+            return self._cached_snapshot
         if self.is_damaged:
             return damaged_run(self.state)
-        return snapshot_in(self._reader, self.state.but(error=self._reader.error_of(self.state)))
+        return read_snapshot(self._reader, self.state.replace(error=self._reader.error_of(self.state)))
 
     def requests(self) -> list[Request]:
         # A request with a topic waits for a message from a program, and is not shown to people.
@@ -100,10 +102,10 @@ class StoredUpdate(Update):
         )
 
     def events(self) -> list[wire.Event]:
-        return [shown_event(self.run_id, 0, event) for event in self.records]
+        return [wire_event_or_damage(self.run_id, 0, event) for event in self.records]
 
 
-def whole_update(reader: Reader, state: RunState) -> StoredUpdate:
+def read_update(reader: Reader, state: RunState) -> StoredUpdate:
     """Return an update that describes a run's current state, including its result if it has completed."""
     update = StoredUpdate(reader, state)
     if state.status is RunStatus.COMPLETED:
@@ -121,12 +123,12 @@ def with_whole_value(reader: Reader, holder: Holder) -> Holder:
     """
     assert holder.large is not None, "only for holders of a large value"
     try:
-        return with_value(holder, decode(data := reader.value(holder.large.digest)))._with_annex_of(data)
+        return with_value(holder, decode(data := reader.large_value(holder.large.digest)))._with_annex_of(data)
     except CorruptDatabaseError as damage:
         return with_damage(holder, damage)
 
 
-def snapshot_in(reader: Reader, state: RunState) -> RunSnapshot:
+def read_snapshot(reader: Reader, state: RunState) -> RunSnapshot:
     """Return the full snapshot of a run, including its worker, its waits and why it is stuck.
 
     For a damaged run, return a snapshot of what is readable.
@@ -134,22 +136,26 @@ def snapshot_in(reader: Reader, state: RunState) -> RunSnapshot:
     if admission.is_queued(state):
         # Fetch in one round trip what the calls below read for a queued run.
         holder_queries = ("places", (state.line, 1)), ("holder_without_children", (state.line,))
-        reader.fetch([*holder_queries, ("count_before", _place_of(state)), ("pauses", ())])
+        reader.fetch([*holder_queries, ("count_before", _count_before_arguments(state)), ("pauses", ())])
     try:
         limit_waits = limit_waits_of(reader, state)
         return snapshot_of(
             state,
             worker=_worker_name(reader, state.owner),
-            stuck=_stuck(reader, state) or describe_outlasting_threads(reader, limit_waits),
-            child_waits=(*waiting_below(reader, state), *waiting_for_slot(reader, state), *map(wire_wait, limit_waits)),
+            stuck=_why_stuck(reader, state) or describe_abandoned_threads(reader, limit_waits),
+            child_waits=(
+                *waits_of_descendants(reader, state),
+                *waiting_for_slot(reader, state),
+                *map(wire_wait, limit_waits),
+            ),
         )
     except CorruptDatabaseError:
         return damaged_run(state)
 
 
-def _place_of(state: RunState) -> tuple[object, ...]:
+def _count_before_arguments(state: RunState) -> tuple[object, ...]:
     """Return the arguments of the query ``count_before``, which counts the runs ahead of a queued run."""
-    return state.line, *admission.queue_order(state), _COUNTED_AHEAD + 1
+    return state.line, *admission.queue_order(state), _MAX_COUNTED_AHEAD + 1
 
 
 def waiting_for_slot(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
@@ -160,8 +166,8 @@ def waiting_for_slot(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
     if not admission.is_queued(state):
         return ()
     holders = reader.rows_for_display("places", (state.line, 1))
-    [(runs_ahead,)] = reader.rows_for_display("count_before", _place_of(state))
-    count_text = runs_ahead if runs_ahead <= _COUNTED_AHEAD else f"over {_COUNTED_AHEAD}"
+    [(runs_ahead,)] = reader.rows_for_display("count_before", _count_before_arguments(state))
+    count_text = runs_ahead if runs_ahead <= _MAX_COUNTED_AHEAD else f"over {_MAX_COUNTED_AHEAD}"
     prompt = f"{count_text} ahead in line" if runs_ahead else "next in line"
     holder_id = next((run_id for _, run_id in holders), None)
     return (Waiting(kind="place", since=to_datetime(state.created_at), run_id=holder_id, prompt=prompt),)
@@ -172,7 +178,7 @@ def _worker_name(reader: Reader, key: int | None) -> str | None:
     return str(scalar(rows)) if rows else None
 
 
-def _stuck(reader: Reader, state: RunState) -> str | None:
+def _why_stuck(reader: Reader, state: RunState) -> str | None:
     """Explain why a run cannot continue by itself, with advice for the user; None if the run is not stuck.
 
     The causes are a thread that outlives its step, starvation that a worker has reported, a deadlock on limits, a
@@ -188,7 +194,7 @@ def _stuck(reader: Reader, state: RunState) -> str | None:
     if state.ready_at is None:
         if cycle := deadlocks.blocking_cycle(reader, state):
             return deadlocks.describe_cycle(cycle)
-        if not admission.is_queued(state) or hold_on(state):
+        if not admission.is_queued(state) or hold_reason_of(state):
             return None
         return describe_queue_pause(reader, state) or describe_held_slots(reader, state)
     # The run is ready, so the remaining causes are reasons why no worker claims it.
@@ -197,7 +203,7 @@ def _stuck(reader: Reader, state: RunState) -> str | None:
     if has_worker(reader, state):
         return None
     # If a worker would take the same run in the oldest format, then only the run's format is in the way.
-    if state.format > FIRST_FORMAT and has_worker(reader, state.but(format=FIRST_FORMAT)):
+    if state.format > FIRST_FORMAT and has_worker(reader, state.replace(format=FIRST_FORMAT)):
         return (
             f"the running workers of workflow {state.workflow!r} are too old for this run, which has records of a "
             f"newer osprotocol; upgrade one of them"

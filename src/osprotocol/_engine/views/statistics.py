@@ -19,11 +19,11 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.statistics import Statistics, WorkflowStatistics
 
 _HOUR_US = 3_600_000_000
-_NEWEST = 1_000
+_MEDIAN_SAMPLE_SIZE = 1_000
 """How many of the newest decided requests, and of the newest runs, the medians read. Only completed runs count."""
 
 
-def count(reader: Reader, now: int, workflows: Container[str] | None = None) -> Statistics:
+def read_statistics(reader: Reader, now: int, workflows: Container[str] | None = None) -> Statistics:
     """Return the statistics of runs and open requests at `now`, for the given workflows or for all if that is None."""
 
     def rows(query: str, *arguments: int) -> list[tuple[Any, ...]]:
@@ -31,10 +31,14 @@ def count(reader: Reader, now: int, workflows: Container[str] | None = None) -> 
         all_rows = reader.rows(query, arguments)
         return all_rows if workflows is None else [(name, *columns) for name, *columns in all_rows if name in workflows]
 
-    queries: list[tuple[Any, ...]] = [("count_runs",), ("newest_answers", _NEWEST), ("newest_lengths", _NEWEST)]
+    queries: list[tuple[Any, ...]] = [
+        ("count_runs",),
+        ("newest_answers", _MEDIAN_SAMPLE_SIZE),
+        ("newest_lengths", _MEDIAN_SAMPLE_SIZE),
+    ]
     queries.append(("count_requests" if workflows is None else "count_requests_by_workflow", now + _HOUR_US))
     queries.append(("count_failed" if workflows is None else "count_failed_by_workflow", now - 24 * _HOUR_US))
-    counts, answers, durations, requests, failures = reader.map(lambda query_spec: rows(*query_spec), queries)
+    counts, answers, durations, requests, failures = reader.read_all(lambda query_spec: rows(*query_spec), queries)
     waits = _waits_ms(answers)
     if workflows is None:  # these queries return one row of totals, and need not look up each request's run
         [(open_count, oldest_opened_at, expiring_count)], [(failed_count,)] = requests, failures
@@ -58,14 +62,14 @@ def count(reader: Reader, now: int, workflows: Container[str] | None = None) -> 
     )
 
 
-def count_workflow(reader: Reader, workflow: str) -> WorkflowStatistics | None:
-    """Return the entry that `count` has for one workflow, at less cost; None if the workflow has no runs."""
+def read_workflow_statistics(reader: Reader, workflow: str) -> WorkflowStatistics | None:
+    """Return the entry that `read_statistics` has for one workflow, at less cost; None if the workflow has no runs."""
     needs: list[Need] = [
         ("count_runs_of_workflow", (workflow, workflow)),
-        ("newest_answers", (_NEWEST,)),
-        ("newest_lengths", (_NEWEST,)),
+        ("newest_answers", (_MEDIAN_SAMPLE_SIZE,)),
+        ("newest_lengths", (_MEDIAN_SAMPLE_SIZE,)),
     ]
-    counts, answers, durations = reader.map(lambda need: reader.rows(*need), needs)
+    counts, answers, durations = reader.read_all(lambda need: reader.rows(*need), needs)
     return next(iter(_by_workflow(counts, _waits_ms(answers), durations)), None)
 
 
@@ -105,7 +109,7 @@ def count_owned(reader: Reader, is_counted: Callable[[str], bool]) -> Counter[st
     return Counter(worker_id for worker_id, workflow in reader.rows("owned_workflows") if is_counted(workflow))
 
 
-class Decisions(NamedTuple):
+class DecisionTimes(NamedTuple):
     """How promptly people decide requests.
 
     Attributes:
@@ -117,13 +121,13 @@ class Decisions(NamedTuple):
     late: int
 
 
-def count_decisions(reader: Reader, now: int) -> Decisions:
+def read_decision_times(reader: Reader, now: int) -> DecisionTimes:
     """Return how promptly people decide requests, as of `now`."""
     waits_by_group = defaultdict[tuple[str, str], list[int]](list)
-    for workflow, outcome, wait_us in reader.rows("newest_decisions", (_NEWEST,)):
+    for workflow, outcome, wait_us in reader.rows("newest_decisions", (_MEDIAN_SAMPLE_SIZE,)):
         waits_by_group[workflow, outcome].append(wait_us)
     medians = {
         workflow_and_outcome: statistics.median(waits_us) / US_PER_S
         for workflow_and_outcome, waits_us in waits_by_group.items()
     }
-    return Decisions(medians, scalar(reader.rows("count_late", (now,))))
+    return DecisionTimes(medians, scalar(reader.rows("count_late", (now,))))

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from osprotocol._engine.runs.step_limit_state import LimitState, StepWait, limit_state, step_waits_of
 from osprotocol._foundation.clock import US_PER_MS, to_datetime
-from osprotocol._lifecycle.retries import retry_of
+from osprotocol._lifecycle.retries import current_retry_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
@@ -51,14 +51,14 @@ def limit_waits_of(reader: Reader, run: RunState) -> list[LimitWait]:
     waits = step_waits_of(reader, run)
     if not waits:
         return []
-    retry = retry_of(run)
+    retry = current_retry_of(run)
     retried_step = None if retry is None else retry.last.step
     wait_by_limit: dict[str, StepWait] = {}
     # The waits are oldest first, and the sort is stable, so it only moves the retried step to the front.
     for wait in sorted(waits, key=lambda wait: wait.step != retried_step):
-        _, name, _ = decode(wait.line)
+        _, name, _ = decode(wait.queue_name)
         wait_by_limit.setdefault(name, wait)
-    waits_with_state = ((wait, limit_state(reader, wait.line)) for wait in wait_by_limit.values())
+    waits_with_state = ((wait, limit_state(reader, wait.queue_name)) for wait in wait_by_limit.values())
     return [LimitWait(wait, limit) for wait, limit in waits_with_state if limit is not None]
 
 
@@ -76,7 +76,7 @@ def wire_wait(limit_wait: LimitWait) -> Waiting:
     )
 
 
-def describe_outlasting_threads(reader: Reader, waits: Sequence[LimitWait]) -> str | None:
+def describe_abandoned_threads(reader: Reader, waits: Sequence[LimitWait]) -> str | None:
     """Explain that a run is stuck because abandoned threads have all slots of one of its limits; otherwise return None.
 
     A thread cannot be interrupted. When its step is given up, for example after a timeout, the thread keeps its slot
@@ -84,9 +84,9 @@ def describe_outlasting_threads(reader: Reader, waits: Sequence[LimitWait]) -> s
     """
     for wait, limit in waits:
         # The query finds a slot whose step may still be executing normally, and which will therefore become free.
-        if not limit.is_full or reader.rows_for_display("step_slot_in_use", (wait.line,)):
+        if not limit.is_full or reader.rows_for_display("step_slot_in_use", (wait.queue_name,)):
             continue
-        for *_, worker_key in reader.rows_for_display("step_slot_holders", (wait.line,))[:1]:
+        for *_, worker_key in reader.rows_for_display("step_slot_holders", (wait.queue_name,))[:1]:
             worker_name = scalar(reader.rows_for_display("worker_name", (worker_key,)))
             return (
                 f"steps that were given up hold all slots of limit {limit.name!r}, because their threads still "
@@ -95,15 +95,15 @@ def describe_outlasting_threads(reader: Reader, waits: Sequence[LimitWait]) -> s
     return None
 
 
-def sum_up(queued: Sequence[QueuedSteps], now: int) -> tuple[LimitedSteps, ...]:
+def summarize_queued_steps(queued: Sequence[QueuedSteps], now: int) -> tuple[LimitedSteps, ...]:
     """Return the totals of waiting tries for each limit and reason to wait, summed over the limit's keys."""
     groups_by_cause: dict[tuple[str, str], list[QueuedSteps]] = {}
     for group in queued:
         groups_by_cause.setdefault((group.limit.name, group.limit.reason), []).append(group)
-    return tuple(_sum_of(groups_by_cause[cause], now) for cause in sorted(groups_by_cause))
+    return tuple(_merge_groups(groups_by_cause[cause], now) for cause in sorted(groups_by_cause))
 
 
-def _sum_of(groups: Sequence[QueuedSteps], now: int) -> LimitedSteps:
+def _merge_groups(groups: Sequence[QueuedSteps], now: int) -> LimitedSteps:
     """Merge groups that have the same limit and the same reason to wait."""
     since = min(group.since for group in groups)
     until = max(group.limit.paused_until or 0 for group in groups)

@@ -19,7 +19,7 @@ from osprotocol._engine.views.steps import StepRecords, read_steps, with_checkpo
 from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.undos import ROLLBACK_EDGES
-from osprotocol._runtime.stored.events import SETTING_ASIDE
+from osprotocol._runtime.stored.events import SET_ASIDE_EVENTS
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.rows import event_of_row
@@ -31,20 +31,20 @@ _EVENTS = (
     "WHERE run = ? AND number > ? AND number <= ? AND ({}) ORDER BY number LIMIT ?"
 )
 """Selects a run's events in a range of numbers. The braces take a further condition."""
-_AT_ONCE = 200
+_EVENTS_AT_ONCE = 200
 """How many of the events after a page's range are read at a time."""
 
 
-class _Numbered(StepRecords):
+class _NumberedStepRecords(StepRecords):
     """A `StepRecords` that also tracks with which event each record began.
 
     Attributes:
-        first_by_key: the number of that event, by the position of the operation.
+        first_event_by_position: the number of that event, by the position of the operation.
     """
 
     def __init__(self) -> None:
         super().__init__()
-        self.first_by_key: dict[str, int] = {}
+        self.first_event_by_position: dict[str, int] = {}
 
     def read_row(self, row: tuple[Any, ...]) -> int:
         """Apply the event in a row of `_EVENTS`, and return the event's number."""
@@ -53,7 +53,7 @@ class _Numbered(StepRecords):
             self.read(event)
         # A dict keeps its insertion order, so the records that this event has added are the last ones.
         for position in islice(reversed(self.records), max(0, len(self.records) - count_before)):
-            self.first_by_key[position] = event.number
+            self.first_event_by_position[position] = event.number
         return event.number
 
 
@@ -67,15 +67,15 @@ def step_page(reader: Reader, run: RunState, after: int, limit: int) -> Page[Ste
     reader.fetch([first_query, ("checkpoints_of_run", (run.key,))])
     # First find the page's range: read events until they mention `limit` operations. Some of those may have begun
     # before the range, and `on_page` drops them later.
-    scanned, rows_in_range = _Numbered(), list[tuple[Any, ...]]()
-    while len(scanned.first_by_key) < limit and (
+    scanned, rows_in_range = _NumberedStepRecords(), list[tuple[Any, ...]]()
+    while len(scanned.first_event_by_position) < limit and (
         rows := reader.rows_for_display(_EVENTS.format("true"), (run.key, last_number, run.event, limit))
     ):
         for row in rows:
-            if len(scanned.first_by_key) < limit:
+            if len(scanned.first_event_by_position) < limit:
                 last_number = scanned.read_row(row)
                 rows_in_range.append(row)
-    positions, rebuilt = [*scanned.first_by_key], _Numbered()
+    positions, rebuilt = [*scanned.first_event_by_position], _NumberedStepRecords()
 
     def related_rows(types: Collection[str], start: int, end: int, max_rows: int) -> list[tuple[Any, ...]]:
         # Select the events of the page's operations, and all events of the given types. The start and end of a rollback
@@ -88,12 +88,12 @@ def step_page(reader: Reader, run: RunState, after: int, limit: int) -> Page[Ste
         return [
             record
             for position, record in rebuilt.records.items()
-            if after < rebuilt.first_by_key[position] <= last_number
+            if after < rebuilt.first_event_by_position[position] <= last_number
         ]
 
     # Then build the records from the earlier events that concern them, the range itself, and later events.
     rows, read_through = (
-        related_rows({STEPS_RUNNING, *SETTING_ASIDE}, run.chapter - 1, after, ALL_ROWS) + rows_in_range,
+        related_rows({STEPS_RUNNING, *SET_ASIDE_EVENTS}, run.chapter - 1, after, ALL_ROWS) + rows_in_range,
         last_number,
     )
     # A record that has ended can only change if a retry or fork sets it aside. That cannot have happened while a run
@@ -103,9 +103,11 @@ def step_page(reader: Reader, run: RunState, after: int, limit: int) -> Page[Ste
         for row in rows:
             read_through = rebuilt.read_row(row)
         if any(record.ended_at is None for record in on_page()):
-            rows = related_rows({STEPS_RUNNING, *STEPS_OVER, *SETTING_ASIDE}, read_through, run.event, _AT_ONCE)
+            rows = related_rows(
+                {STEPS_RUNNING, *STEPS_OVER, *SET_ASIDE_EVENTS}, read_through, run.event, _EVENTS_AT_ONCE
+            )
         else:
-            rows = related_rows(SETTING_ASIDE, read_through, run.event, _AT_ONCE) if may_be_set_aside else []
+            rows = related_rows(SET_ASIDE_EVENTS, read_through, run.event, _EVENTS_AT_ONCE) if may_be_set_aside else []
     records = _with_their_checkpoints(reader, run, on_page())
     if rows_in_range and last_number < run.event:
         return Page(items=tuple(records), next_cursor=str(last_number))

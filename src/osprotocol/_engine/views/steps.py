@@ -16,11 +16,18 @@ from typing import Any
 from osprotocol._engine.views.checkpoints import ShownCheckpoint, shown_checkpoints
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.saga_records import ROLLED_BACK
-from osprotocol._lifecycle.snapshot import readable_moment
+from osprotocol._lifecycle.snapshot import readable_datetime
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._lifecycle.step_limits import STEP_QUEUED
-from osprotocol._lifecycle.undos import Undo, Undos
-from osprotocol._runtime.stored.events import BEGINNINGS, CANCEL, COMPLETIONS, POSTPONED, SETTING_ASIDE, set_aside_by
+from osprotocol._lifecycle.undos import Undo, UndoTracker
+from osprotocol._runtime.stored.events import (
+    CANCEL,
+    OUTCOME_EVENTS,
+    POSTPONED,
+    SET_ASIDE_EVENTS,
+    START_EVENTS,
+    set_aside_by,
+)
 from osprotocol._runtime.stored.markers import announces_checkpoints
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
@@ -37,13 +44,13 @@ _FAILURES = ("step.retrying", "step.failed")
 
 
 class StepRecords:
-    """Builds the records of a run's operations. Pass each event to `read` in order, and then call `listed`.
+    """Builds the records of a run's operations. Pass each event to `read` in order, and then call `to_list`.
 
     Attributes:
         records: the record of each operation by position, in the order in which the operations began.
         skipped: a record for each undo that was skipped, by a person or because the run ended.
         may_have_checkpoints: whether an event has announced that a step saves checkpoints.
-        checkpoints: the checkpoints that `listed` adds to the records. The caller sets them.
+        checkpoints: the checkpoints that `to_list` adds to the records. The caller sets them.
         _executing: the positions of the steps with a try in progress, according to the events so far.
         _reusable: by position, the records that a retry has set aside, which return if their outcome is reused.
     """
@@ -53,7 +60,7 @@ class StepRecords:
         self.skipped: list[StepRecord] = []
         self.may_have_checkpoints = False
         self.checkpoints: list[ShownCheckpoint] = []
-        self._undos = Undos()
+        self._undos = UndoTracker()
         self._executing: set[str] = set()
         self._reusable: dict[str, StepRecord] = {}
 
@@ -66,8 +73,8 @@ class StepRecords:
         """
         self.may_have_checkpoints |= announces_checkpoints(event.type, event.name)
         for undo in self._undos.read_stored(event):
-            self.skipped.append(_skipped(undo, event))
-        if event.type in SETTING_ASIDE:
+            self.skipped.append(_skipped_undo_record(undo, event))
+        if event.type in SET_ASIDE_EVENTS:
             self._set_aside(event)
         if self._restore_reused(event):
             return
@@ -81,10 +88,10 @@ class StepRecords:
             self._interrupt([*self.records] if is_final else self._executing)
         elif event.type == POSTPONED or (event.type == STEP_QUEUED and event.position in self._executing):
             self._withdraw_start(event.position or "")
-        elif event.type in BEGINNINGS | COMPLETIONS and event.type not in (CANCEL, "value.recorded"):
-            self._record(event)
+        elif event.type in START_EVENTS | OUTCOME_EVENTS and event.type not in (CANCEL, "value.recorded"):
+            self._update_record(event)
 
-    def listed(self) -> list[StepRecord]:
+    def to_list(self) -> list[StepRecord]:
         """Return all records with their checkpoints, followed by those of `unrecorded`."""
         return [*with_checkpoints(self.records.values(), self.checkpoints), *self.unrecorded()]
 
@@ -94,12 +101,12 @@ class StepRecords:
         A step has no record if it was cut off in its first moments, or if a retry has set it aside to execute it again.
         """
         missing = (checkpoint for checkpoint in self.checkpoints if checkpoint.position not in self.records)
-        return [*map(self._record_of, missing), *self.skipped]
+        return [*map(self._record_from_checkpoint, missing), *self.skipped]
 
-    def _record_of(self, checkpoint: ShownCheckpoint) -> StepRecord:
+    def _record_from_checkpoint(self, checkpoint: ShownCheckpoint) -> StepRecord:
         """Return a record for a step that is known only from its checkpoint."""
         position = checkpoint.position
-        is_running = checkpoint.is_of_present_claim and position not in self._reusable
+        is_running = checkpoint.is_from_current_claim and position not in self._reusable
         return StepRecord(
             key=position,
             kind=self._kind_at(position, "step"),
@@ -132,7 +139,7 @@ class StepRecords:
         # A reused outcome is a completion that has neither a start time nor an earlier event of its own.
         if (
             event.started_at is not None
-            or event.type not in COMPLETIONS
+            or event.type not in OUTCOME_EVENTS
             or position is None
             or position in self.records
         ):
@@ -168,7 +175,7 @@ class StepRecords:
                 self.records[position] = record.model_copy(update={"status": "interrupted"})
         self._executing.clear()
 
-    def _record(self, event: Event) -> None:
+    def _update_record(self, event: Event) -> None:
         """Create or update the record of the operation that an event begins, retries or ends."""
         position = event.position
         if position is None:
@@ -192,17 +199,17 @@ class StepRecords:
         if event.type == "step.started":
             self._executing.add(position)
         self.records[position] = record
-        if event.type in COMPLETIONS:
+        if event.type in OUTCOME_EVENTS:
             try:
-                self.records[position] = _ended(record, event)
+                self.records[position] = _with_outcome(record, event)
             except CorruptDatabaseError as damage:
                 # The operation has ended, but its outcome is unreadable. Show the damage as its error.
                 error = ErrorInfo(type=type(damage).__name__, message=str(damage))
-                ended_fields = {"status": "completed", "ended_at": readable_moment(event.at), "error": error}
+                ended_fields = {"status": "completed", "ended_at": readable_datetime(event.at), "error": error}
                 self.records[position] = record.model_copy(update=ended_fields)
 
 
-def _skipped(undo: Undo, event: Event) -> StepRecord:
+def _skipped_undo_record(undo: Undo, event: Event) -> StepRecord:
     """Return the record of an undo that was never executed. `event` is the end of the rollback or of the run."""
     message = "a person answered skip" if event.type == ROLLED_BACK else "the run ended without it"
     return StepRecord(
@@ -217,7 +224,7 @@ def _skipped(undo: Undo, event: Event) -> StepRecord:
 
 
 @reads_stored
-def _ended(record: StepRecord, event: Event) -> StepRecord:
+def _with_outcome(record: StepRecord, event: Event) -> StepRecord:
     """Return a copy of a record with the result or error in the event that ended the operation."""
     data, large = preview(event.value)
     has_failed = event.type == "step.failed" or (event.type == "child.completed" and data["status"] != "completed")

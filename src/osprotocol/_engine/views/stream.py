@@ -20,14 +20,14 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from osprotocol._engine.views.events import shown_event
+from osprotocol._engine.views.events import wire_event_or_damage
 from osprotocol._engine.views.parts import RunFollower, parts_in
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.pools.parts import NO_TRY
 from osprotocol._store.interface import Reader
-from osprotocol._store.kept_parts import NUMBERS, Segment, live_segment, segments_in
+from osprotocol._store.kept_parts import NUMBERS_PER_CLAIM, Segment, live_segment, segments_in
 from osprotocol._store.rows import event_of_row
-from osprotocol._values.redaction import PieceRedactor, redact
+from osprotocol._values.redaction import StreamRedactor, redact
 from osprotocol.engine import Engine
 from osprotocol.errors import InvalidValueError, RequestNotFoundError
 from osprotocol.protocol._stream import StreamItem
@@ -54,7 +54,7 @@ _GAP, _DISCARD, _PART = range(3)
 _CURSOR = re.compile(r"([0-9]{1,18})-([0-9]{1,18})-([0-2])-[0-9a-f]{8}")
 
 
-class _Cursor(NamedTuple):
+class _StreamCursor(NamedTuple):
     """The position of an item in a stream. Cursors compare in stream order.
 
     Attributes:
@@ -73,16 +73,16 @@ class _Cursor(NamedTuple):
         return f"{text}-{zlib.crc32(f'{run_id} {text}'.encode()):08x}"
 
 
-def parse_cursor(after: object, run_id: str, newest_event: int) -> _Cursor:
+def parse_cursor(after: object, run_id: str, newest_event: int) -> _StreamCursor:
     """Return the position after which a reader resumes; the start of the stream if `after` is None.
 
     Raises:
         InvalidValueError: `after` is not a cursor of this run's stream, or lies beyond the run's newest event.
     """
     if after is None:
-        return _Cursor(0)
+        return _StreamCursor(0)
     match = _CURSOR.fullmatch(after) if isinstance(after, str) else None
-    cursor = None if match is None else _Cursor(*map(int, match.groups()))
+    cursor = None if match is None else _StreamCursor(*map(int, match.groups()))
     if cursor is None or cursor.text(run_id) != after or cursor.event > newest_event:
         problem = f"must be the cursor of an item in the stream of run {run_id}; leave it out to read from the start"
         raise InvalidValueError(f"cursor {after!r:.60}", (("$", problem),))
@@ -90,7 +90,7 @@ def parse_cursor(after: object, run_id: str, newest_event: int) -> _Cursor:
 
 
 @dataclass(slots=True)
-class _Try:
+class _StreamedTry:
     """What a reader knows about the latest try of a step.
 
     Attributes:
@@ -103,7 +103,7 @@ class _Try:
 
     epoch: int
     attempt: int
-    redactor: PieceRedactor | None
+    redactor: StreamRedactor | None
     has_parts: bool = False
     may_lack_tail: bool = False
     skipped: list[str] = field(default_factory=list)
@@ -121,10 +121,10 @@ class StreamReader(RunFollower[StreamItem | Event]):
 
     Attributes:
         _after: the resume cursor. Items up to it are not returned.
-        _event: the number of the last event that was processed.
-        _number: the number of the last part that was processed. It starts at 0 even when the reader resumes.
+        _event_number: the number of the last event that was processed.
+        _part_number: the number of the last part that was processed. It starts at 0 even when the reader resumes.
         _chapter: the chapter of the last segment.
-        _tries: the latest try of each step in that chapter, by position and name.
+        _try_by_step: the latest try of each step in that chapter, by position and name.
         _is_past_known: whether the reader can tell which tries the consumer had received before it resumed. That holds
             if the cursor is not at a part, or once a stored part at or before the cursor has been seen.
     """
@@ -133,36 +133,36 @@ class StreamReader(RunFollower[StreamItem | Event]):
         super().__init__(run)
         self._after = parse_cursor(after, run.id, run.event)
         self._fully = fully
-        self._event, self._number, self._chapter = self._after.event, 0, 0
-        self._tries: dict[tuple[str, str], _Try] = {}
+        self._event_number, self._part_number, self._chapter = self._after.event, 0, 0
+        self._try_by_step: dict[tuple[str, str], _StreamedTry] = {}
         self._is_past_known = not self._after.number
 
     def read(self, reader: Reader) -> list[StreamItem | Event]:
-        events_query = "stream_events", (self.key, self._event, _EVENTS_AT_ONCE)
-        parts_query = "stream_parts", (self.key, self._number, _ROWS_AT_ONCE)
+        events_query = "stream_events", (self.key, self._event_number, _EVENTS_AT_ONCE)
+        parts_query = "stream_parts", (self.key, self._part_number, _ROWS_AT_ONCE)
         state = self.load(reader, events_query, parts_query)
         # The events are read first, so all parts that precede any of them are stored by the time of the second query.
         event_rows, part_rows = deque(reader.rows_for_display(*events_query)), reader.rows(*parts_query)
         self.has_more = len(event_rows) == _EVENTS_AT_ONCE or len(part_rows) == _ROWS_AT_ONCE
         items: list[StreamItem | Event] = []
         for segment in _segments(part_rows):
-            while event_rows and self._event < segment.event:
-                items += self._of_event(event_rows, segment.event)
-            if self._event < segment.event or len(items) >= _ITEMS_AT_ONCE:
+            while event_rows and self._event_number < segment.event:
+                items += self._consume_event(event_rows, segment.event)
+            if self._event_number < segment.event or len(items) >= _ITEMS_AT_ONCE:
                 # Either the batch is full, or the segment's event has not been read. Read again at once, unless that
                 # event is newer than the loaded state.
-                self.has_more = self._event >= segment.event or segment.event <= state.event
+                self.has_more = self._event_number >= segment.event or segment.event <= state.event
                 break
-            if segment.last > self._number:
-                items += self._of_segment(segment)
+            if segment.last > self._part_number:
+                items += self._consume_segment(segment)
         else:
             # If the query for parts reached its limit, unread parts may precede the remaining events.
             while event_rows and len(part_rows) < _ROWS_AT_ONCE:
-                items += self._of_event(event_rows, None)
+                items += self._consume_event(event_rows, None)
         self.is_over = state.is_final and not self.has_more
         return reader.durable(items)
 
-    def _of_event(self, rows: deque[tuple[Any, ...]], until: int | None) -> Iterator[StreamItem | Event]:
+    def _consume_event(self, rows: deque[tuple[Any, ...]], until: int | None) -> Iterator[StreamItem | Event]:
         """Advance by one event, and yield it if it belongs in the stream.
 
         If events are missing before the first row, this skips those instead and leaves the row for the next call.
@@ -173,45 +173,47 @@ class StreamReader(RunFollower[StreamItem | Event]):
                 only up to there, and the gap is yielded once all of them have been skipped.
         """
         event = event_of_row(rows[0])
-        if event.number > self._event + 1:  # events of earlier chapters were deleted
-            self._event = min(event.number - 1, until or event.number)
-            if self._event == event.number - 1:
-                yield StreamItem(kind="gap", cursor=_Cursor(self._event).text(self.run_id))
+        if event.number > self._event_number + 1:  # events of earlier chapters were deleted
+            self._event_number = min(event.number - 1, until or event.number)
+            if self._event_number == event.number - 1:
+                yield StreamItem(kind="gap", cursor=_StreamCursor(self._event_number).text(self.run_id))
             return
-        self._event = event.number
+        self._event_number = event.number
         rows.popleft()
         if event.type in _KIND_BY_TYPE:
-            wire_event = shown_event(self.run_id, 0, event)
+            wire_event = wire_event_or_damage(self.run_id, 0, event)
             # Leave out waits for messages, and the requests that a retry or fork has copied from its source.
             if not event.type.startswith("request.") or (
                 event.name != "message" and wire_event.data.get("requestId", "").rpartition("-")[0] == self.run_id
             ):
                 yield wire_event
 
-    def _of_segment(self, segment: Segment) -> Iterator[StreamItem]:
+    def _consume_segment(self, segment: Segment) -> Iterator[StreamItem]:
         """Yield the items for a segment: a gap and a discard if they are needed, and then its parts."""
-        first_number, read_through = segment.first, self._number
-        self._number = segment.last
+        first_number, read_through = segment.first, self._part_number
+        self._part_number = segment.last
         self._is_past_known |= segment.has_parts and first_number <= self._after.number
         # A jump in the numbers means that parts are missing, except at the first number of a claim. A segment without a
         # position stands for deleted segments.
-        follows_missing_parts = first_number % NUMBERS and first_number > max(read_through, self._after.number) + 1
+        follows_missing_parts = (
+            first_number % NUMBERS_PER_CLAIM and first_number > max(read_through, self._after.number) + 1
+        )
         if follows_missing_parts or not segment.position:
-            for earlier_try in self._tries.values():
+            for earlier_try in self._try_by_step.values():
                 earlier_try.may_lack_tail = True
             yield from self._item(segment, first_number, _GAP, None)
         if segment.chapter != self._chapter:
-            self._chapter, self._tries = segment.chapter, {}
-        step, epoch = (segment.position, segment.name), first_number // NUMBERS
-        step_try = self._tries.get(step)
+            self._chapter, self._try_by_step = segment.chapter, {}
+        step, epoch = (segment.position, segment.name), first_number // NUMBERS_PER_CLAIM
+        step_try = self._try_by_step.get(step)
         if step_try is None and segment.data is None:  # a gap, or the end of a try whose parts were deleted
             return
         # The segment begins a new try, which replaces whatever the step has sent before.
         if step_try is None or (step_try.epoch, step_try.attempt) != (epoch, segment.attempt):
             if step_try.has_parts if step_try else self._may_replace_deleted_parts(segment):
                 yield from self._item(segment, first_number, _DISCARD, None)
-            redactor = None if self._fully is None else PieceRedactor(fully=self._fully)
-            step_try = self._tries[step] = _Try(epoch, segment.attempt, redactor)
+            redactor = None if self._fully is None else StreamRedactor(fully=self._fully)
+            step_try = self._try_by_step[step] = _StreamedTry(epoch, segment.attempt, redactor)
         yield from self._parts_of(segment, step_try, read_through)
 
     def _may_replace_deleted_parts(self, segment: Segment) -> bool:
@@ -224,10 +226,10 @@ class StreamReader(RunFollower[StreamItem | Event]):
         # The step has withdrawn its parts, and any consumer that resumes may have some of them.
         if segment.attempt == NO_TRY:
             return self._after.event > 0
-        may_repeat = segment.attempt > 1 or segment.first // NUMBERS > self._after.number // NUMBERS
+        may_repeat = segment.attempt > 1 or segment.first // NUMBERS_PER_CLAIM > self._after.number // NUMBERS_PER_CLAIM
         return may_repeat and not self._is_past_known
 
-    def _parts_of(self, segment: Segment, step_try: _Try, read_through: int) -> Iterator[StreamItem]:
+    def _parts_of(self, segment: Segment, step_try: _StreamedTry, read_through: int) -> Iterator[StreamItem]:
         """Yield the parts of a segment whose number is above `read_through`.
 
         For the marker that ends a try, yield the text that the try's redactor still holds back.
@@ -236,7 +238,7 @@ class StreamReader(RunFollower[StreamItem | Event]):
             step_try.has_parts = True
             step_try.may_lack_tail = False
         # The consumer already has the whole segment. It is kept for the redactor, in case the try continues.
-        if _Cursor(segment.event, segment.last, _PART) <= self._after:
+        if _StreamCursor(segment.event, segment.last, _PART) <= self._after:
             if segment.data is None:
                 step_try.skipped.clear()
             elif step_try.redactor is not None:
@@ -244,14 +246,14 @@ class StreamReader(RunFollower[StreamItem | Event]):
         elif segment.data is not None:
             for number, value in enumerate(parts_in(segment.data, self._fully), segment.first):
                 if number > read_through:  # compaction may have merged it with parts that were read before
-                    yield from self._item(segment, number, _PART, self._visible(step_try, value))
+                    yield from self._item(segment, number, _PART, self._redact_part(step_try, value))
         elif not step_try.may_lack_tail:  # after a gap, the held-back text may be the first half of a secret
             # A newline makes the redactor release its text, and is removed again.
-            held_back = self._visible(step_try, "\n")[:-1]
+            held_back = self._redact_part(step_try, "\n")[:-1]
             if held_back:
                 yield from self._item(segment, segment.first, _PART, held_back)
 
-    def _visible(self, step_try: _Try, value: Any) -> Any:
+    def _redact_part(self, step_try: _StreamedTry, value: Any) -> Any:
         """Return a part as the consumer may see it.
 
         The text parts of a try are redacted as one text, because a secret may be split across parts. So the end of a
@@ -270,7 +272,7 @@ class StreamReader(RunFollower[StreamItem | Event]):
 
     def _item(self, segment: Segment, number: int, rank: int, data: Any) -> Iterator[StreamItem]:
         """Yield the gap, discard or part that `rank` selects, unless it is at or before the resume cursor."""
-        cursor = _Cursor(segment.event, number, rank)
+        cursor = _StreamCursor(segment.event, number, rank)
         if cursor <= self._after:
             return
         if rank == _GAP:
@@ -341,4 +343,4 @@ async def item_of(engine: Engine, event: Event) -> StreamItem:
                 "schema": request.schema_,
                 **data,
             }
-    return StreamItem(kind=kind, data=data, cursor=_Cursor(event.number).text(event.run_id), large=event.large)
+    return StreamItem(kind=kind, data=data, cursor=_StreamCursor(event.number).text(event.run_id), large=event.large)

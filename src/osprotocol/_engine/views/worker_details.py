@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import to_datetime
-from osprotocol._runtime.versions import Definition, definitions_in, known_in
+from osprotocol._runtime.versions import Definition, definitions_in, imported_definitions_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.worker_capacity import WorkerCapacity
 
@@ -46,7 +46,7 @@ def read_worker_details(reader: Reader) -> dict[str, WorkerDetails]:
         worker_id, workflows, accepts, capacity, stopped_at, ended_at = row
         _, served = definitions_in(workflows, accepts)  # the first releases store only these definitions
         details_by_worker[worker_id] = WorkerDetails(
-            definition_by_workflow=served | known_in(accepts),
+            definition_by_workflow=served | imported_definitions_in(accepts),
             capacity=WorkerCapacity.parse(capacity),
             is_stopping=stopped_at is not None,
             ended_at=None if ended_at is None else to_datetime(ended_at),
@@ -54,7 +54,7 @@ def read_worker_details(reader: Reader) -> dict[str, WorkerDetails]:
     return details_by_worker
 
 
-def held_run_ids(reader: Reader, worker_id: str, is_visible: Callable[[str], bool]) -> list[str]:
+def owned_run_ids(reader: Reader, worker_id: str, is_visible: Callable[[str], bool]) -> list[str]:
     """Return the ids of the visible runs that a worker owns: executing runs first, and each group oldest first."""
     rows = reader.rows_for_display("runs_of_worker", (worker_id,))
     in_order = sorted((not is_executing, key, run_id) for key, run_id, name, is_executing in rows if is_visible(name))

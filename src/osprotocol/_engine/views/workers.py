@@ -16,7 +16,7 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_S, to_datetime
 from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.versions import Peer, definitions_in, known_in, queues_in, silent_since
+from osprotocol._runtime.versions import Peer, definitions_in, imported_definitions_in, queues_in, silent_since
 from osprotocol._store.interface import Reader
 from osprotocol.protocol.events import WorkerInfo
 
@@ -37,7 +37,11 @@ def unserved_queue(reader: Reader, run: RunState) -> str | None:
     if run.queue is not None:
         return run.queue
     peers = map(Peer._make, reversed(reader.rows_for_display("living_workers")))
-    definitions = [definition for peer in peers if (definition := known_in(peer.accepts).get(run.workflow)) is not None]
+    definitions = [
+        definition
+        for peer in peers
+        if (definition := imported_definitions_in(peer.accepts).get(run.workflow)) is not None
+    ]
     if not definitions:
         return RunLabels.parse_or_empty(run.labels).declared_queue
     # The default queue is to blame only if none of these workers serves the workflow's queue.

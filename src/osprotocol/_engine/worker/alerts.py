@@ -25,7 +25,7 @@ from osprotocol._runtime.stored.events import NEAR_LIMIT
 from osprotocol._runtime.versions import Peer, codes_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
-from osprotocol._store.quorum import Problem, Roster
+from osprotocol._store.quorum import ApproverProblem, Roster
 from osprotocol._store.transaction import Change
 from osprotocol._text.alerts import Alerts, Cause
 from osprotocol._tracing.error_log import ErrorLog
@@ -35,24 +35,24 @@ from osprotocol.workflow import known_workflows
 _CHECK_EVERY_US = 5 * US_PER_S
 _WATCH_EVERY_US = 2 * US_PER_S
 """The shorter interval between checks that applies while `AlertReporter.watches_queues` is set."""
-_UNCLAIMED_US = 5 * US_PER_S
+_UNCLAIMED_GRACE_US = 5 * US_PER_S
 """How long a run must have been ready before its workflow is reported as unknown to all workers."""
 _OPENING_EVENTS = ("request.opened", "run.joined")
 """The events that set or narrow who may answer a request. A start that joins a run adds a starter."""
 
 
-class _Unserved(NamedTuple):
+class _UnservedLane(NamedTuple):
     """The ready runs of a lane that no live worker executes.
 
     Attributes:
         runs: how many runs are ready.
-        oldest: the id of the first of these runs.
+        oldest_run_id: the id of the first of these runs.
         queue: their queue, if the problem is that no worker serves it; otherwise None.
     """
 
     workflow: str
     runs: int
-    oldest: str
+    oldest_run_id: str
     queue: str | None
 
 
@@ -73,14 +73,14 @@ class AlertReporter:
 
     def __init__(self, worker: Worker, alerts: Alerts) -> None:
         self._worker = worker
-        self._notices = alerts
+        self._alerts = alerts
         self._errors = ErrorLog()
         self.watches_queues = False
         self._checked_at = 0
-        self._understaffed: set[str] = set()
+        self._understaffed_workflows: set[str] = set()
         """The workflows for which too few people to answer were reported. That check reads every user, so it is not
         repeated."""
-        self._unknown_workflows: dict[str, _Unserved] = {}
+        self._unserved_by_lane: dict[str, _UnservedLane] = {}
         """The result of the last check, by lane. A lane is reported only when it first appears."""
 
     def on_changes(self, changes: dict[int, Change], errors_by_run: Mapping[int, BaseException]) -> None:
@@ -91,12 +91,14 @@ class AlertReporter:
                 if state.ready_at is not None and not self.watches_queues:
                     self.watches_queues = self._is_in_other_queue(state)
                 if state.open_requests:
-                    requests += [_RestrictedRequest(state, request) for request in _newly_restricted(state, events)]
+                    requests += [
+                        _RestrictedRequest(state, request) for request in _newly_restricted_requests(state, events)
+                    ]
                 if state.error is not None:
                     self._report_end(state, events, errors_by_run.get(state.key))
                 if state.retrying is not None:
                     self._report_tries(state, events)
-                if state.length > limits.EVENTS_PER_RUN // 2:
+                if state.chapter_length > limits.EVENTS_PER_RUN // 2:
                     self._report_length(state, events)
                 if state.requests:
                     self._report_attention(state)
@@ -104,7 +106,7 @@ class AlertReporter:
                 self._errors.report(f"cannot report on run {state.id}", error)
         if requests:
             with self._errors.guard("cannot check who may answer a request"):
-                self._check_people(requests)
+                self._check_eligibility(requests)
 
     def _is_in_other_queue(self, state: RunState) -> bool:
         """Return whether a run is known to be in a queue that this worker does not serve."""
@@ -118,11 +120,11 @@ class AlertReporter:
         if not any(event.type in ("run.failed", "run.cancelled") for event in events):
             return
         if (problem := cleanup_problem(state)) is not None:
-            self._notices.unfinished_cleanup(state.id, state.workflow, problem)
+            self._alerts.unfinished_cleanup(state.id, state.workflow, problem)
             return
         error = decode(state.error)
         cause = Cause(None, error["type"]) if exception is None else cause_of(exception)
-        self._notices.failed(state.id, state.workflow, error["type"], error["message"], cause)
+        self._alerts.failed(state.id, state.workflow, error["type"], error["message"], cause)
 
     def _report_tries(self, state: RunState, events: list[Event]) -> None:
         """Report each failed step or attempt that will be retried."""
@@ -130,40 +132,40 @@ class AlertReporter:
             if event.type in ("step.retrying", "run.retrying"):
                 data = decode(event.value)
                 next_at = data.get("retryAt") or to_iso(data["until"])
-                self._notices.failed_try(state.id, state.workflow, event.name, data["attempt"], data["error"], next_at)
+                self._alerts.failed_try(state.id, state.workflow, event.name, data["attempt"], data["error"], next_at)
 
     def _report_length(self, state: RunState, events: list[Event]) -> None:
         """Report a run whose journal is close to the limit on events."""
         for event in events:
             if event.type == NEAR_LIMIT:
                 detail = decode(event.value)
-                self._notices.near_limit(state.id, state.workflow, detail["events"], detail["limit"])
+                self._alerts.near_limit(state.id, state.workflow, detail["events"], detail["limit"])
 
     def _report_attention(self, state: RunState) -> None:
         for request in state.requests:
             if request.kind == "attention" and request.is_open:
-                self._notices.needs_attention(state.id, request.id, request.prompt, state.workflow)
+                self._alerts.needs_attention(state.id, request.id, request.prompt, state.workflow)
 
-    def _check_people(self, requests: list[_RestrictedRequest]) -> None:
+    def _check_eligibility(self, requests: list[_RestrictedRequest]) -> None:
         """In the background, compare the rules of new requests with the existing users, and report any problems."""
         now = self._worker.clock.now()
 
-        def check(reader: Reader) -> list[list[Problem]]:
+        def check(reader: Reader) -> list[list[ApproverProblem]]:
             roster = Roster(reader.query, now)
             return [
                 roster.useless_guards(request)
-                if state.workflow in self._understaffed
+                if state.workflow in self._understaffed_workflows
                 else roster.problems(request, state.workflow)
                 for state, request in requests
             ]
 
-        def emit(problems_per_request: list[list[Problem]] | None, _: BaseException | None) -> None:
+        def emit(problems_per_request: list[list[ApproverProblem]] | None, _: BaseException | None) -> None:
             # If the read has failed, there are no results, and nothing is reported.
             for (state, request), problems in zip(requests, problems_per_request or (), strict=False):
                 for problem in problems:
-                    self._notices.weak_request(state.id, request.id, state.workflow, *problem)
+                    self._alerts.weak_request(state.id, request.id, state.workflow, *problem)
                     if problem.kind in ("quorum", "accounts"):
-                        self._understaffed.add(state.workflow)
+                        self._understaffed_workflows.add(state.workflow)
 
         self._worker.readers.read_later(check, emit)
 
@@ -180,14 +182,14 @@ class AlertReporter:
         with self._errors.guard("cannot look for runs that no worker can execute"):
             owned = worker.store.owned
             unserved_by_lane = await worker.readers.read_small(
-                lambda reader: _unknown_workflows(reader, owned.worker_key, now)
+                lambda reader: _find_unserved_lanes(reader, owned.worker_key, now)
             )
-            for lane in unserved_by_lane.keys() - self._unknown_workflows.keys():
-                self._notices.unknown_workflow(*unserved_by_lane[lane])
-            self._unknown_workflows = unserved_by_lane
+            for lane in unserved_by_lane.keys() - self._unserved_by_lane.keys():
+                self._alerts.unknown_workflow(*unserved_by_lane[lane])
+            self._unserved_by_lane = unserved_by_lane
 
 
-def _newly_restricted(state: RunState, events: list[Event]) -> list[RequestState]:
+def _newly_restricted_requests(state: RunState, events: list[Event]) -> list[RequestState]:
     """Return the requests for which these events have set or narrowed who may answer."""
     if not any(event.type in _OPENING_EVENTS for event in events):
         return []
@@ -209,7 +211,7 @@ def _is_affected(request: RequestState, events: list[Event]) -> bool:
     return any(event.number == number or event.type == "run.joined" for event in events)
 
 
-def _unknown_workflows(reader: Reader, worker_key: int | None, now: int) -> dict[str, _Unserved]:
+def _find_unserved_lanes(reader: Reader, worker_key: int | None, now: int) -> dict[str, _UnservedLane]:
     """Return the lanes that have ready runs but no live worker.
 
     If `worker_key` is not the oldest worker, the result has only the lanes whose queue no worker serves.
@@ -217,15 +219,15 @@ def _unknown_workflows(reader: Reader, worker_key: int | None, now: int) -> dict
     live_peers = list(map(Peer._make, reader.rows_for_display("living_workers")))
     is_oldest = bool(live_peers) and live_peers[0].key == worker_key
     served_workflows = {name for peer in live_peers for name in codes_in(peer.workflows)}
-    unserved_by_lane, name = dict[str, _Unserved](), ""
+    unserved_by_lane, name = dict[str, _UnservedLane](), ""
     # Each query skips to the first run of the next lane, so the cost does not grow with the backlog.
     while rows := reader.rows("next_ready_lane", (name,)):
         name, run_id, ready_at = rows[0]
         run = reader.find(run_id) if name not in served_workflows else None
         if run is not None and not has_worker(reader, run):
             queue = unserved_queue(reader, run)
-            if queue is not None or (is_oldest and ready_at < now - _UNCLAIMED_US):
-                unserved_by_lane[name] = _Unserved(
+            if queue is not None or (is_oldest and ready_at < now - _UNCLAIMED_GRACE_US):
+                unserved_by_lane[name] = _UnservedLane(
                     run.workflow, scalar(reader.rows("count_ready", (name,))), run_id, queue
                 )
     return unserved_by_lane

@@ -21,7 +21,7 @@ from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 
-_MOST_AWAITED = 20
+_MAX_AWAITED_RUNS = 20
 """How many of the runs that one step waits for are read in a check."""
 
 
@@ -36,7 +36,7 @@ class AwaitingSlots:
         self._worker = worker
         self._since_s_by_slot: dict[StepSlot, float] = {}
         """The loop time at which a check first saw each slot's step waiting."""
-        self._may_be_stored = False
+        self._may_have_stored_waits = False
         """Whether the store may have waits of this worker, which a check must clear once they have ended."""
 
     async def check(self, min_wait_s: float) -> dict[str, str]:
@@ -46,21 +46,21 @@ class AwaitingSlots:
             The reason why each deadlocked run is stuck, by run id.
         """
         worker, now_s = self._worker, loop_s(self._worker.loop)
-        waits = self._waits()
+        waits = self._awaited_runs_by_slot()
         self._since_s_by_slot = {slot: self._since_s_by_slot.get(slot, now_s) for slot in waits}
         long_waits = {
             slot: waits[slot] for slot, since_s in self._since_s_by_slot.items() if now_s - since_s >= min_wait_s
         }
-        if not (long_waits or self._may_be_stored):
+        if not (long_waits or self._may_have_stored_waits):
             return {}
         # Set before the write, so that the next check cleans up even if this one fails halfway.
-        self._may_be_stored = True
-        if changes := await worker.readers.read_small(partial(_changes, worker_key=worker.key, waits=long_waits)):
-            await worker.writer.execute(partial(_store, changes=changes))
-        self._may_be_stored = bool(long_waits)
+        self._may_have_stored_waits = True
+        if changes := await worker.readers.read_small(partial(_changed_waits, worker_key=worker.key, waits=long_waits)):
+            await worker.writer.execute(partial(_store_waits, changes=changes))
+        self._may_have_stored_waits = bool(long_waits)
         return await worker.readers.read(partial(_describe_deadlocked, slots=list(long_waits))) if long_waits else {}
 
-    def _waits(self) -> dict[StepSlot, list[str]]:
+    def _awaited_runs_by_slot(self) -> dict[StepSlot, list[str]]:
         """Return, for each held slot whose step waits indefinitely, the ids of the runs that it waits for."""
         held_slots = [slot for slot, is_held in self._worker.step_limits.is_held_by_slot.items() if is_held]
         if not held_slots:
@@ -74,7 +74,7 @@ class AwaitingSlots:
         waits: dict[StepSlot, list[str]] = {}
         awaited_by_relay: dict[str, list[str]] = {}
         for run_id, steps in steps_by_run.items():
-            if not all(map(_waits_without_end, steps)):
+            if not all(map(_waits_indefinitely, steps)):
                 continue
             slots = [slot_by_step.get((step.run.key, step.run.epoch, step.position)) for step in steps]
             if all(slots):
@@ -82,16 +82,16 @@ class AwaitingSlots:
             elif steps[0].run.workflow._is_task and timeout_at(steps[0].run.state) is None:
                 # A relay: a task without a slot or a timeout, which only waits for other runs.
                 awaited_by_relay[run_id] = list(steps[0].awaited)
-        return {slot: _behind_relays(awaited, awaited_by_relay) for slot, awaited in waits.items()}
+        return {slot: _resolve_relays(awaited, awaited_by_relay) for slot, awaited in waits.items()}
 
 
-def _waits_without_end(step: RunningStep) -> bool:
+def _waits_indefinitely(step: RunningStep) -> bool:
     """Return whether a step waits for other runs, and neither a timeout nor a stop will end that wait."""
     is_ending = step.is_stopped or step.run.is_over
     return bool(step.awaited) and not is_ending and not step.has_timeout
 
 
-def _behind_relays(awaited: list[str], awaited_by_relay: dict[str, list[str]]) -> list[str]:
+def _resolve_relays(awaited: list[str], awaited_by_relay: dict[str, list[str]]) -> list[str]:
     """Replace each relay among the awaited runs by the runs that the relay waits for, transitively.
 
     A relay is a task that only waits for other runs and holds no slot, so no row can store its wait. If a step waits
@@ -104,7 +104,9 @@ def _behind_relays(awaited: list[str], awaited_by_relay: dict[str, list[str]]) -
     return [run_id for run_id in reached if run_id not in awaited_by_relay]
 
 
-def _changes(reader: Reader, worker_key: int | None, waits: dict[StepSlot, list[str]]) -> dict[SlotKey, str | None]:
+def _changed_waits(
+    reader: Reader, worker_key: int | None, waits: dict[StepSlot, list[str]]
+) -> dict[SlotKey, str | None]:
     """Return the new ``awaited_run`` of each slot whose stored value is out of date; None clears the column.
 
     The comparison is with the store and not with the last write, because a failover, or storing a slot again, clears
@@ -112,11 +114,11 @@ def _changes(reader: Reader, worker_key: int | None, waits: dict[StepSlot, list[
     """
     rows = reader.rows("awaiting_slots_of_worker", (worker_key,))
     stored = {SlotKey(run, epoch, number): awaited for run, epoch, number, awaited in rows}
-    wanted = {slot.key: _most_hopeful(reader, awaited) for slot, awaited in waits.items()}
+    wanted = {slot.key: _choose_awaited_run(reader, awaited) for slot, awaited in waits.items()}
     return {key: wanted.get(key) for key in sorted(stored | wanted) if stored.get(key) != wanted.get(key)}
 
 
-def _most_hopeful(reader: Reader, awaited: Sequence[str]) -> str | None:
+def _choose_awaited_run(reader: Reader, awaited: Sequence[str]) -> str | None:
     """Return the id of the one awaited run to store; None if the step waits for none.
 
     The step may continue after any of the runs has ended, so a run that is not blocked is preferred. That avoids
@@ -124,11 +126,11 @@ def _most_hopeful(reader: Reader, awaited: Sequence[str]) -> str | None:
     """
     if len(awaited) <= 1:
         return next(iter(awaited), None)
-    runs = filter(None, reader.map(reader.find, awaited[:_MOST_AWAITED]))
+    runs = filter(None, reader.read_all(reader.find, awaited[:_MAX_AWAITED_RUNS]))
     return next((run.id for run in runs if not deadlocks.may_be_blocked(reader, run)), awaited[0])
 
 
-def _store(transaction: Transaction, changes: dict[SlotKey, str | None]) -> None:
+def _store_waits(transaction: Transaction, changes: dict[SlotKey, str | None]) -> None:
     for key, awaited in changes.items():
         transaction.execute("set_awaited_run", *key, awaited)
 
@@ -138,12 +140,12 @@ def _describe_deadlocked(reader: Reader, slots: Sequence[StepSlot]) -> dict[str,
 
     An explanation names no other run, because its reader may not be allowed to see that run.
     """
-    deadlocked_holders: set[deadlocks.Holder] = set()
+    deadlocked_holders: set[deadlocks.SlotHolder] = set()
     text_by_run: dict[str, str] = {}
     for slot in slots:
         if (run := reader.load(slot.run)) is None:
             continue
-        holder = deadlocks.Holder(run.id, run.workflow, slot.call.limit, slot.call.step)
+        holder = deadlocks.SlotHolder(run.id, run.workflow, slot.call.limit, slot.call.step)
         if holder not in deadlocked_holders:
             deadlocked_holders.update(deadlocks.blocking_cycle(reader, run, holds_step_slot=True))
         if holder in deadlocked_holders:

@@ -24,32 +24,32 @@ from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 
 _POLL_S, _CLOSING_POLL_S = 0.25, 0.02
-_SILENT_S = 5.0
+_MAX_SILENCE_S = 5.0
 """How long to wait for proof that a worker is alive: three heartbeats. A client that has just connected cannot tell a
 dead worker from a live one any sooner."""
-_WATCHED_S, _CLOSING_WATCHED_S = 600.0, 4.0
+_MAX_WATCH_S, _MAX_CLOSING_WATCH_S = 600.0, 4.0
 """How long an event is watched, normally and while the client closes. After that, it is left for good to a worker that
 is surely alive, or else handled here. A killed worker can seem surely alive for two more heartbeats."""
 
 
 @dataclass
-class _Call:
+class _WatchedEvent:
     """An event whose callbacks no process is known to have claimed. Times are those of the event loop.
 
     Attributes:
-        take: queues the callbacks in this process.
-        seen_s: when the watch began.
-        worker_seen_s: when one of the `workers` was last known to be alive; at first, `seen_s`.
-        workers: the keys of the workers that may still call the callbacks; None before the first check. The set only
-            shrinks, because a worker that joins later never learns of the event.
+        call_locally: queues the callbacks in this process.
+        added_s: when the watch began.
+        worker_seen_s: when one of the `worker_keys` was last known to be alive; at first, `added_s`.
+        worker_keys: the keys of the workers that may still call the callbacks; None before the first check. The set
+            only shrinks, because a worker that joins later never learns of the event.
     """
 
     state: RunState
     event: Event
-    take: Callable[[], None]
-    seen_s: float
+    call_locally: Callable[[], None]
+    added_s: float
     worker_seen_s: float
-    workers: set[int] | None = None
+    worker_keys: set[int] | None = None
 
 
 class CallbackFallback:
@@ -57,9 +57,9 @@ class CallbackFallback:
 
     def __init__(self, host: Host) -> None:
         self._host = host
-        self._calls_by_run: dict[int, list[_Call]] = {}
+        self._events_by_run: dict[int, list[_WatchedEvent]] = {}
         self._watcher: asyncio.Task[None] | None = None
-        self._watched_s = _WATCHED_S
+        self._max_watch_s = _MAX_WATCH_S
 
     async def add(self, state: RunState, event: Event, call_locally: Callable[[], None]) -> None:
         """Watch an event, and call `call_locally` if no worker claims it and none is left that could.
@@ -67,19 +67,19 @@ class CallbackFallback:
         The events of one run are handled in the order in which they were added.
         """
         now_s = loop_s(self._host.loop)
-        self._calls_by_run.setdefault(state.key, []).append(_Call(state, event, call_locally, now_s, now_s))
+        self._events_by_run.setdefault(state.key, []).append(_WatchedEvent(state, event, call_locally, now_s, now_s))
         await self._check([state.key])
-        if self._calls_by_run and (self._watcher is None or self._watcher.done()):
+        if self._events_by_run and (self._watcher is None or self._watcher.done()):
             self._watcher = start_task(self._watch(), context=Context())
 
     async def close(self) -> None:
         """Wait until each event is claimed, handled here, or left to a live worker. Give up if the store fails."""
         self.stop()
-        self._watched_s = _CLOSING_WATCHED_S
-        while self._calls_by_run:
-            if not await self._check(list(self._calls_by_run)):
+        self._max_watch_s = _MAX_CLOSING_WATCH_S
+        while self._events_by_run:
+            if not await self._check(list(self._events_by_run)):
                 return
-            if self._calls_by_run:
+            if self._events_by_run:
                 await asyncio.sleep(_CLOSING_POLL_S)
 
     def stop(self) -> None:
@@ -88,9 +88,9 @@ class CallbackFallback:
             self._watcher.cancel()
 
     async def _watch(self) -> None:
-        while self._calls_by_run:
+        while self._events_by_run:
             await asyncio.sleep(_POLL_S)
-            await self._check(list(self._calls_by_run))
+            await self._check(list(self._events_by_run))
 
     async def _check(self, keys: list[int]) -> bool:
         """Read the workers and the claimed events of some runs, and act on them. Return False if the read failed."""
@@ -105,36 +105,38 @@ class CallbackFallback:
             needs = [("living_workers", ()), *(("claimed_hook", (key,)) for key in keys)]
             peers, claimed_numbers = await self._host.readers.read_small(read, needs)
             for key, claimed_number in zip(keys, claimed_numbers, strict=True):
-                self._settle(key, claimed_number, peers)
+                self._resolve_run(key, claimed_number, peers)
             is_checked = True
         return is_checked
 
-    def _settle(self, key: int, claimed_number: int | None, peers: list[Peer]) -> None:
+    def _resolve_run(self, key: int, claimed_number: int | None, peers: list[Peer]) -> None:
         """Handle, drop or keep watching each event of one run.
 
         `claimed_number` is the number of the run's last claimed event: 0 if none was claimed, and None if the run no
         longer exists.
         """
-        calls = self._calls_by_run.pop(key, [])
+        calls = self._events_by_run.pop(key, [])
         if claimed_number is None:
             return  # The run was deleted, together with the record of which events were claimed.
         for call in calls:
-            action = "forget" if call.event.number <= claimed_number else self._judge(call, peers)
+            action = "forget" if call.event.number <= claimed_number else self._choose_action(call, peers)
             # An event must not overtake an earlier event of its run that is still being watched.
-            is_behind_another = key in self._calls_by_run
+            is_behind_another = key in self._events_by_run
             if action == "wait" or is_behind_another:
-                self._calls_by_run.setdefault(key, []).append(call)
+                self._events_by_run.setdefault(key, []).append(call)
             elif action == "take":
-                call.take()
+                call.call_locally()
 
-    def _judge(self, call: _Call, peers: list[Peer]) -> Literal["take", "wait", "forget"]:
+    def _choose_action(self, call: _WatchedEvent, peers: list[Peer]) -> Literal["take", "wait", "forget"]:
         """Return what to do about an unclaimed event: ``take`` it, ``wait``, or ``forget`` it and rely on a worker."""
         liveness, now_s = self._host.store.liveness, loop_s(self._host.loop)
-        live_keys = {peer.key for peer in peers if peer.calls_back(call.state) and liveness.is_alive(peer.key)}
-        call.workers = live_keys if call.workers is None else call.workers & live_keys
-        is_last_check = now_s - call.seen_s >= self._watched_s
-        if any(map(liveness.is_surely_alive, call.workers)):
+        live_keys = {
+            peer.key for peer in peers if peer.handles_callbacks_of(call.state) and liveness.is_alive(peer.key)
+        }
+        call.worker_keys = live_keys if call.worker_keys is None else call.worker_keys & live_keys
+        is_last_check = now_s - call.added_s >= self._max_watch_s
+        if any(map(liveness.is_surely_alive, call.worker_keys)):
             call.worker_seen_s = now_s
             return "forget" if is_last_check else "wait"
-        may_be_alive = call.workers and now_s - call.worker_seen_s < _SILENT_S
+        may_be_alive = call.worker_keys and now_s - call.worker_seen_s < _MAX_SILENCE_S
         return "wait" if may_be_alive and not is_last_check else "take"

@@ -41,7 +41,7 @@ from osprotocol._store.tallies import Tally, add_tallies
 from osprotocol._store.transaction import Change, Grouped, Transaction
 from osprotocol._text.alerts import log_redacted
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import expanded, large_value_in, needs_loading, with_loaded_value
+from osprotocol._values.large import expand_placeholder, large_value_in, needs_loading, with_loaded_value
 from osprotocol._values.redaction import redact_text
 from osprotocol._values.serialization.codec import Codec
 from osprotocol.engine import callback_starters
@@ -69,13 +69,13 @@ class Callbacks:
         """Returns such options for a run id. The testing tools replace it, so that the clients of one test find each
         other's."""
         self._serves = serves
-        self.standby = CallbackFallback(host)
+        self.fallback = CallbackFallback(host)
         """Calls declared callbacks in a process that is no worker, if no worker is alive to call them."""
-        self._queues: dict[str, deque[Callable[[], Awaitable[Any]]]] = {}
+        self._queue_by_run: dict[str, deque[Callable[[], Awaitable[Any]]]] = {}
         """The calls that have yet to be made, by run id."""
-        self._runners: dict[str, asyncio.Task[None]] = {}
+        self._runner_by_run: dict[str, asyncio.Task[None]] = {}
         """The task that works through each queue, by run id. It exists only while there are calls."""
-        self.off_the_loop: Callable[..., Awaitable[Any]] | None = None
+        self.run_in_thread: Callable[..., Awaitable[Any]] | None = None
         """If set, calls sync functions on a thread. The blocking client sets it, because its loop serves many
         callers."""
         self.is_secondary: Callable[[], bool] = lambda: False
@@ -87,7 +87,7 @@ class Callbacks:
             return
         for change in changes.values():
             start_options = self.options_by_run.get(change.state.id)
-            declared_options = self._functions_of(known_workflows().get(change.state.workflow), change.state.queue)
+            declared_options = self._declared_options(known_workflows().get(change.state.workflow), change.state.queue)
             if start_options is None and declared_options is None:
                 continue
             for event in change.events:
@@ -95,7 +95,7 @@ class Callbacks:
                     continue
                 if start_options is not None:
                     self._put(change.state.id, partial(self._call_for_event, start_options, False, change.state, event))
-                if declared_options is not None and _has_call(declared_options, event.status):
+                if declared_options is not None and _has_callback_for(declared_options, event.status):
                     self._put_declared(declared_options, change.state, event)
             if change.state.is_final and start_options is not None:
                 # The last call for these options is queued, and the run has no later events.
@@ -109,10 +109,10 @@ class Callbacks:
             self._put(state.id, call)
         else:
             self._put(
-                state.id, partial(self.standby.add, state, event, call_locally=partial(self._put, state.id, call))
+                state.id, partial(self.fallback.add, state, event, call_locally=partial(self._put, state.id, call))
             )
 
-    def _functions_of(self, workflow: Workflow[..., Any] | None, queue: str | None) -> RunOptions | None:
+    def _declared_options(self, workflow: Workflow[..., Any] | None, queue: str | None) -> RunOptions | None:
         """Return a workflow's options if they have callbacks that this process should call; otherwise None."""
         is_ours = workflow is not None and workflow.options.has_functions and self._serves(workflow, queue)
         return workflow.options if workflow is not None and is_ours and not self.is_secondary() else None
@@ -180,10 +180,10 @@ class Callbacks:
             variables.run(run_of_callback.set, state)
             if state.trace_context is not None:
                 variables.run(enter_run, state)
-        if self.off_the_loop is not None and not inspect.iscoroutinefunction(function):
-            function = partial(self.off_the_loop, function)
+        if self.run_in_thread is not None and not inspect.iscoroutinefunction(function):
+            function = partial(self.run_in_thread, function)
         elif django_connections.runs_callbacks_in_thread and not inspect.iscoroutinefunction(function):
-            function = django_connections.off_the_loop(function)
+            function = django_connections.in_orm_thread(function)
         try:
             run_id = None if state is None else state.id
             # While the function occupies this thread, `Watchdog` can name it as what blocks the event loop.
@@ -192,7 +192,11 @@ class Callbacks:
                 value = variables.run(function, *args)
             finally:
                 callback_by_thread.pop(threading.get_ident(), None)
-            return await django_connections.released_async(variables, value) if inspect.isawaitable(value) else value
+            return (
+                await django_connections.await_and_close_connections(variables, value)
+                if inspect.isawaitable(value)
+                else value
+            )
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything
             log_fields = {} if state is None else {"run_id": state.id, "workflow": state.workflow}
             summary = redact_text(summary_of(error), fully=True)
@@ -200,11 +204,13 @@ class Callbacks:
             info = error_info(error)
             detail = encode({"callback": name, "error": info["type"], "message": info["message"][:1_000],
                            "traceback": traceback_of(error)})  # fmt: skip
-            self._host.writer.put_quietly(lambda transaction: transaction.apply(key, c.Note("callback.error", detail)))
+            self._host.writer.execute_nowait(
+                lambda transaction: transaction.apply(key, c.Note("callback.error", detail))
+            )
             if state is not None:
                 now = self._host.clock.now()
                 tally = Tally("callback", state.workflow, now, now, reason=f"{name} raised {info['type']}")
-                self._host.writer.put_quietly(lambda _: Grouped(add_tallies, tally))
+                self._host.writer.execute_nowait(lambda _: Grouped(add_tallies, tally))
             return None
 
     def enqueue(self, run_id: str, key: int, name: str, function: Callable[[], Any]) -> None:
@@ -212,13 +218,13 @@ class Callbacks:
         self._put(run_id, partial(self.call_back, key, name, function))
 
     def _put(self, run_id: str, call: Callable[[], Awaitable[Any]]) -> None:
-        self._queues.setdefault(run_id, deque()).append(call)
-        if run_id not in self._runners:
-            self._runners[run_id] = start_task(self._run(run_id), context=self._tasks.variables.copy())
+        self._queue_by_run.setdefault(run_id, deque()).append(call)
+        if run_id not in self._runner_by_run:
+            self._runner_by_run[run_id] = start_task(self._drain_queue(run_id), context=self._tasks.variables.copy())
 
-    async def settled(self, run_id: str) -> None:
+    async def wait_until_called(self, run_id: str) -> None:
         """Wait until all queued callbacks of a run have been called."""
-        runner = self._runners.get(run_id)
+        runner = self._runner_by_run.get(run_id)
         # A callback that waits for its own run must not wait for itself.
         if runner is not None and runner is not asyncio.current_task():
             await asyncio.shield(runner)
@@ -228,20 +234,20 @@ class Callbacks:
         deadline_s = loop_s(self._host.loop) + timeout_s
         await self._wait_for_runners(timeout_s)
         remaining_s = deadline_s - loop_s(self._host.loop)
-        await self.standby.close()
+        await self.fallback.close()
         # Closing the fallback may have queued calls that no worker was left to make.
         await self._wait_for_runners(remaining_s)
-        self.standby.stop()
-        for runner in self._runners.values():
+        self.fallback.stop()
+        for runner in self._runner_by_run.values():
             runner.cancel()
 
     async def _wait_for_runners(self, timeout_s: float) -> None:
-        if self._runners:
-            await asyncio.wait(list(self._runners.values()), timeout=timeout_s)
+        if self._runner_by_run:
+            await asyncio.wait(list(self._runner_by_run.values()), timeout=timeout_s)
 
-    async def _run(self, run_id: str) -> None:
+    async def _drain_queue(self, run_id: str) -> None:
         """Make the queued calls of a run in order, until its queue is empty."""
-        queue = self._queues[run_id]
+        queue = self._queue_by_run[run_id]
         try:
             while queue:
                 call = queue.popleft()
@@ -249,11 +255,11 @@ class Callbacks:
                     await call()
                 except (Exception, asyncio.CancelledError) as error:
                     # Only a cancel of this task ends the loop, and not a `CancelledError` that a callback raises.
-                    if self._runners[run_id].cancelling():
+                    if self._runner_by_run[run_id].cancelling():
                         raise
                     self._host.writer.errors.report("cannot call a callback", error)
         finally:
-            del self._queues[run_id], self._runners[run_id]
+            del self._queue_by_run[run_id], self._runner_by_run[run_id]
 
     async def _call_for_event(self, options: RunOptions, is_declared: bool, state: RunState, event: Event) -> None:
         """Call the functions in `options` that an event triggers.
@@ -261,34 +267,34 @@ class Callbacks:
         If the options are declared by the workflow, nothing is called unless this process is the first to claim the
         event.
         """
-        if is_declared and not await self._host.writer.execute_grouped(_claim, (state.key, event.number)):
+        if is_declared and not await self._host.writer.execute_grouped(_claim_events, (state.key, event.number)):
             return
         text = event.value or ""
         if options.on_complete is not None and needs_loading(text) and (large_value := large_value_in(text)):
             # The run ended in another process, so the event holds only a placeholder for its large result.
-            data = await self._host.readers.read(lambda reader: reader.value(large_value.digest), ())
+            data = await self._host.readers.read(lambda reader: reader.large_value(large_value.digest), ())
             event = event._replace(value=with_loaded_value(text, data))
-        for name, function, args in _calls(options, state, event):
+        for name, function, args in _callbacks_for_event(options, state, event):
             await self.call_back(state.key, name, function, *args, run=state)
 
 
-def _claim(transaction: Transaction, events: list[tuple[int, int]]) -> list[bool]:
+def _claim_events(transaction: Transaction, events: list[tuple[int, int]]) -> list[bool]:
     """Claim events, each given as a run key and an event number. Return for each whether this process got it.
 
     A run has one row with the number of its last claimed event, so a claim also fails if a later event was claimed.
     """
     ordered = sorted(events)  # Every process locks the rows in the same order, so that none deadlock.
-    is_won_by_event = dict(zip(ordered, transaction.try_each("claim_hook", ordered), strict=True))
+    is_won_by_event = dict(zip(ordered, transaction.try_execute_many("claim_hook", ordered), strict=True))
     return [is_won_by_event[event] for event in events]
 
 
 def statuses_with_calls(workflows: Iterable[Workflow[..., Any]]) -> frozenset[RunStatus]:
     """Return the statuses for which at least one of the workflows declares a callback."""
     declared = [workflow.options for workflow in workflows if workflow.options.has_functions]
-    return frozenset(status for status in RunStatus if any(_has_call(options, status) for options in declared))
+    return frozenset(status for status in RunStatus if any(_has_callback_for(options, status) for options in declared))
 
 
-def _has_call(options: RunOptions, status: RunStatus) -> bool:
+def _has_callback_for(options: RunOptions, status: RunStatus) -> bool:
     """Return whether the options have a callback for a change to this status."""
     callback_by_final_status = {
         RunStatus.COMPLETED: options.on_complete,
@@ -298,7 +304,7 @@ def _has_call(options: RunOptions, status: RunStatus) -> bool:
     return options.on_status_change is not None or callback_by_final_status.get(status) is not None
 
 
-def _calls(
+def _callbacks_for_event(
     options: RunOptions, state: RunState, event: Event
 ) -> Iterable[tuple[str, Callable[..., Any], tuple[Any, ...]]]:
     """Yield the name, function and arguments of each callback that an event triggers, in the order of calling."""
@@ -306,7 +312,7 @@ def _calls(
         yield "on_status_change", options.on_status_change, (event.status,)
     if event.status is RunStatus.COMPLETED and options.on_complete is not None:
         workflow = known_workflows().get(state.workflow)
-        data = expanded(event.value or "null")
+        data = expand_placeholder(event.value or "null")
         value = (Codec(Any, "result") if workflow is None else workflow.output).load(data)
         yield "on_complete", options.on_complete, (value,)
     if event.status is RunStatus.FAILED and options.on_failed is not None:

@@ -7,8 +7,9 @@ a periodic check releases runs that have waited too long.
 A task has a single step, so its pool is known in advance (`Workflow._pool`). The pool of any other workflow shows only
 when its runs have to wait; the workflow is then called *crowded*.
 
-*Room* is measured in time: each slot can be booked with `_AHEAD_US` of expected work. A slow or unknown task books a
-whole slot, and 25 tasks of 10 ms share one. If that guess is too low, runs wait here until the check releases them.
+*Room* is measured in time: each slot can be booked with `_WORK_PER_SLOT_US` of expected work. A slow or unknown task
+books a whole slot, and 25 tasks of 10 ms share one. If that guess is too low, runs wait here until the check releases
+them.
 """
 
 from __future__ import annotations
@@ -27,18 +28,18 @@ from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS
 from osprotocol.workflow import Workflow, known_workflows
 
-_AHEAD_US = 250_000
+_WORK_PER_SLOT_US = 250_000
 """The expected work that fills one slot. Quick tasks share a slot, so that many are claimed in one commit."""
 _FEW_SLOTS = 2
 """In a pool up to this size, commits on the event loop would cost each task a disk sync of its own."""
-_PATIENCE_S = 0.5
+_CHECK_INTERVAL_S = 0.5
 """The interval of the check. A run may be released once it has waited for a slot during a whole interval."""
 
 Room = dict[str | Slots, int]
 """The microseconds of work that can still be booked: by pool for tasks, and by name for crowded workflows."""
 
 
-class SharedRoom(NamedTuple):
+class WorkflowGroup(NamedTuple):
     """Workflows that draw on the same room: all the tasks of a pool, or one crowded workflow.
 
     Attributes:
@@ -49,12 +50,12 @@ class SharedRoom(NamedTuple):
     workflows: frozenset[str]
 
 
-def _tasks_by_pool(workflows: Workflows) -> dict[str, SharedRoom]:
+def _tasks_by_pool(workflows: Workflows) -> dict[str, WorkflowGroup]:
     names_by_pool = defaultdict[str, list[str]](list)
     for name, workflow in workflows.items():
         if workflow._pool:
             names_by_pool[workflow._pool].append(name)
-    return {pool: SharedRoom(names[0], frozenset(names)) for pool, names in names_by_pool.items()}
+    return {pool: WorkflowGroup(names[0], frozenset(names)) for pool, names in names_by_pool.items()}
 
 
 class Capacity:
@@ -65,9 +66,9 @@ class Capacity:
         is_in_the_way: returns whether a run that waits here could execute on another worker, or keeps other runs out.
 
     Attributes:
-        scarce: the pools that have fewer slots than the worker's concurrency, or for which a step has had to wait, by
-            name. Other pools never restrict claims.
-        crowded: for each workflow whose waiting runs were in the way, the pool that they waited for.
+        scarce_pools: the pools that have fewer slots than the worker's concurrency, or for which a step has had to
+            wait, by name. Other pools never restrict claims.
+        pool_by_crowded_workflow: for each workflow whose waiting runs were in the way, the pool that they waited for.
         workflow_by_run: the workflow of each run that holds one of the worker's concurrency slots, by run key.
             `Claimer` maintains it.
     """
@@ -75,16 +76,16 @@ class Capacity:
     def __init__(self, host: Host, on_room: Callable[[], None], is_in_the_way: Callable[[Attempt], bool]) -> None:
         self._host = host
         self._on_room = on_room
-        self._is_in_the_way = is_in_the_way
-        self.scarce: dict[str | None, Slots] = {}
-        self.crowded: dict[str, Slots] = {}
+        self._should_make_way = is_in_the_way
+        self.scarce_pools: dict[str | None, Slots] = {}
+        self.pool_by_crowded_workflow: dict[str, Slots] = {}
         self.workflow_by_run: dict[int, str] = {}
-        self._expected_us: dict[str, int] = {}
+        self._expected_us_by_task: dict[str, int] = {}
         """The expected duration of each task, by name. A task without an entry books a whole slot."""
         self._tasks_by_pool = WorkflowCache(_tasks_by_pool)
-        self._seen: set[Wait] = set()
+        self._waits_at_last_check: set[Wait] = set()
         """The first wait of each run that was waiting for a slot at the last check."""
-        self._is_checking = False
+        self._is_check_scheduled = False
         """Whether a check is scheduled."""
 
     def watch(self, concurrency: int) -> None:
@@ -92,16 +93,16 @@ class Capacity:
         for name, slots in (("threads", self._host.threads.slots), ("processes", self._host.processes.slots)):
             slots.watch(partial(self._on_wait, name, slots), self._on_step_end if slots.size < concurrency else None)
             if slots.size < concurrency:
-                self.scarce[name] = slots
+                self.scarce_pools[name] = slots
 
     def may_lack_room(self, workflow: Workflow[..., Any]) -> bool:
         """Return False if a run of the workflow surely fits. This is quicker than `fits`, and safe from any thread."""
-        return bool(self.crowded) or workflow._pool in self.scarce
+        return bool(self.pool_by_crowded_workflow) or workflow._pool in self.scarce_pools
 
-    def limited_workflows(self) -> list[SharedRoom]:
+    def limited_workflows(self) -> list[WorkflowGroup]:
         """Return the groups of workflows whose runs need a scarce pool. Safe from any thread."""
-        tasks = [group for pool, group in self._tasks_by_pool.get().items() if pool in self.scarce]
-        return tasks + [SharedRoom(name, frozenset([name])) for name in list(self.crowded)]
+        tasks = [group for pool, group in self._tasks_by_pool.get().items() if pool in self.scarce_pools]
+        return tasks + [WorkflowGroup(name, frozenset([name])) for name in list(self.pool_by_crowded_workflow)]
 
     def fits(self, name: str, room: Room, *, books: bool = False) -> bool:
         """Return whether there is room for another run of a workflow. Safe from any thread.
@@ -113,7 +114,7 @@ class Capacity:
         """
         workflows = known_workflows()
         pool = workflows[name]._pool if name in workflows else None
-        slots = self.crowded.get(name) or self.scarce.get(pool)
+        slots = self.pool_by_crowded_workflow.get(name) or self.scarce_pools.get(pool)
         if slots is None:
             return True
         room_key = slots if pool else name
@@ -125,25 +126,25 @@ class Capacity:
             ]
             # One slot that workflows hold still counts as room, so that one task may wait. Otherwise a long map, which
             # keeps all slots busy, would starve every task.
-            workflow_slots = max(0, self._held_by_workflows(slots) - 1)
-            room[room_key] = (slots.size - workflow_slots) * _AHEAD_US - sum(
-                self._expected_us.get(task_name, _AHEAD_US) for task_name in running_tasks
+            workflow_slots = max(0, self._slots_held_by_workflows(slots) - 1)
+            room[room_key] = (slots.size - workflow_slots) * _WORK_PER_SLOT_US - sum(
+                self._expected_us_by_task.get(task_name, _WORK_PER_SLOT_US) for task_name in running_tasks
             )
         elif room_key not in room:
             # A crowded workflow may have one waiting run, which keeps its turn in the pool.
             is_waiting = any(claim.workflow.name == name for claim in slots.waits_by_run())
-            room[room_key] = 0 if is_waiting else max(slots.free, 1) * _AHEAD_US
+            room[room_key] = 0 if is_waiting else max(slots.free, 1) * _WORK_PER_SLOT_US
         if room[room_key] <= 0:
             return False
-        room[room_key] -= self._expected_us.get(name, _AHEAD_US) if books else 0
+        room[room_key] -= self._expected_us_by_task.get(name, _WORK_PER_SLOT_US) if books else 0
         return True
 
     def expect_slow_tasks(self) -> bool:
         """Forget the expected durations, so that each task books a whole slot. Return whether there were any."""
-        expected, self._expected_us = self._expected_us, {}
+        expected, self._expected_us_by_task = self._expected_us_by_task, {}
         return bool(expected)
 
-    def _held_by_workflows(self, slots: Slots) -> int:
+    def _slots_held_by_workflows(self, slots: Slots) -> int:
         """Return how many slots of a pool are held by steps of workflows that are not tasks."""
         return sum(step.slots is slots and not step.run.workflow._pool for step in list(self._host.running.steps))
 
@@ -154,8 +155,10 @@ class Capacity:
         """
         if claim.workflow._pool:
             name, took_us = claim.workflow.name, self._host.clock.now() - started_at
-            self._expected_us[name] = min(_AHEAD_US, max(took_us, self._expected_us.get(name, _AHEAD_US) * 7 // 8, 1))
-            slots = self.scarce.get(claim.workflow._pool)
+            self._expected_us_by_task[name] = min(
+                _WORK_PER_SLOT_US, max(took_us, self._expected_us_by_task.get(name, _WORK_PER_SLOT_US) * 7 // 8, 1)
+            )
+            slots = self.scarce_pools.get(claim.workflow._pool)
             if slots is not None and slots.size <= _FEW_SLOTS and not slots.free:
                 # Commit on a thread, because the next task is about to begin on the event loop.
                 self._host.writer.expect_large()
@@ -164,42 +167,44 @@ class Capacity:
 
     def _on_wait(self, name: str, slots: Slots) -> None:
         """Mark a pool as scarce, because a step has begun to wait for it."""
-        self.scarce[name] = slots
+        self.scarce_pools[name] = slots
         slots.watch(slots.on_wait, self._on_step_end)
         self._check_later()
 
     def _check_later(self) -> None:
-        if not self._is_checking and self._host.accepts:
-            self._is_checking = True
-            self._host.loop.call_later(_PATIENCE_S, self._check, context=Context())
+        if not self._is_check_scheduled and self._host.accepts_runs:
+            self._is_check_scheduled = True
+            self._host.loop.call_later(_CHECK_INTERVAL_S, self._release_waiting_runs, context=Context())
 
-    def _check(self) -> None:
-        """Release the runs that have waited for a slot since the last check, and update `crowded`.
+    def _release_waiting_runs(self) -> None:
+        """Release the runs that have waited for a slot since the last check, and update `pool_by_crowded_workflow`.
 
         The first such run of each workflow stays, so that the workflow gets its turn in the pool. A task needs no turn
         if only tasks use its pool.
         """
-        self._is_checking = False
-        self.crowded = {name: slots for name, slots in self.crowded.items() if not slots.free}
-        earlier_waits, self._seen = self._seen, set()
-        for slots in self.scarce.values():
-            workflows_with_waiter, has_only_tasks = set[str](), not self._held_by_workflows(slots)
+        self._is_check_scheduled = False
+        self.pool_by_crowded_workflow = {
+            name: slots for name, slots in self.pool_by_crowded_workflow.items() if not slots.free
+        }
+        earlier_waits, self._waits_at_last_check = self._waits_at_last_check, set()
+        for slots in self.scarce_pools.values():
+            workflows_with_waiter, has_only_tasks = set[str](), not self._slots_held_by_workflows(slots)
             for claim, waits in slots.waits_by_run().items():
-                self._seen.add(waits[0])
+                self._waits_at_last_check.add(waits[0])
                 if waits[0] not in earlier_waits or claim.is_over:  # Branches may outlast code that has failed.
                     continue
                 attempt, name, pool = self._host.attempts[claim.key], claim.workflow.name, claim.workflow._pool
                 if pool:
                     # A task has had to wait, so the estimates were too low.
-                    self._expected_us.clear()
+                    self._expected_us_by_task.clear()
                 # The first condition means that every busy branch of the run is waiting for a slot.
-                if attempt.scheduler.busy == len(waits) and self._is_in_the_way(attempt):
+                if attempt.scheduler.busy == len(waits) and self._should_make_way(attempt):
                     if not pool:
-                        self.crowded[name] = slots
+                        self.pool_by_crowded_workflow[name] = slots
                     if (name in workflows_with_waiter or (pool and has_only_tasks)) and _can_move(attempt):
                         attempt.eviction.park_now(keeps_place=True)
                     workflows_with_waiter.add(name)
-        if self._seen or self.crowded:
+        if self._waits_at_last_check or self.pool_by_crowded_workflow:
             self._check_later()
         self._on_room()
 

@@ -27,21 +27,21 @@ from typing import Any, NamedTuple
 from osprotocol._engine.runs import admission, new_code, overflow
 from osprotocol._engine.runs.compat import old_workers
 from osprotocol._engine.worker import deployed_limits
-from osprotocol._engine.worker.capacity import Capacity, Room, SharedRoom
+from osprotocol._engine.worker.capacity import Capacity, Room, WorkflowGroup
 from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, CrashSuspects
 from osprotocol._engine.worker.fair_share import FairShare
 from osprotocol._engine.worker.queue_rotation import QueueRotation
-from osprotocol._engine.worker.ready_runs import Lanes, Ready, Search, held_workflows
+from osprotocol._engine.worker.ready_runs import Lanes, ReadyRunSearch, SearchResult, paused_workflows
 from osprotocol._engine.worker.warm_runs import WarmRuns
 from osprotocol._engine.workflow_cache import WorkflowCache
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
-from osprotocol._lifecycle.holds import Hold, hold_on
+from osprotocol._lifecycle.holds import Hold, hold_reason_of
 from osprotocol._lifecycle.state import Decision, Event, RunState
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.replay.reader import read_journal
-from osprotocol._runtime.versions import Load, Peer, definitions_elsewhere, is_selected, known_in
+from osprotocol._runtime.versions import Peer, RunLoader, definitions_elsewhere, imported_definitions_in, is_selected
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import ALL_ROWS
@@ -52,23 +52,23 @@ from osprotocol.errors import FencedError, OSProtocolError
 from osprotocol.workflow import Workflow, known_workflows
 
 _RETRY_S = 0.2
-_WORTH_A_COMMIT = 50
+_MIN_SERVER_BATCH = 50
 """On a database server, the limit on the runs of one search is at least this. Smaller batches are not worth a commit of
 their own."""
 _OUTPACED_AFTER = 2
 """After this many announcements of ready runs in a row without a claim here, other workers are evidently faster."""
 
 
-class _Remaining(NamedTuple):
+class _SearchOutcome(NamedTuple):
     """What remains to be done after the runs of one search were claimed.
 
     Attributes:
         has_more: the worker should search again as soon as it has a free slot.
-        has_left: the worker has left runs or lanes to other workers, because it lacked credit.
+        has_deferred: the worker has left runs or lanes to other workers, because it lacked credit.
     """
 
     has_more: bool = False
-    has_left: bool = False
+    has_deferred: bool = False
 
 
 def _short_journal(transaction: Transaction, run: RunState) -> list[Event]:
@@ -84,7 +84,7 @@ def _short_journal(transaction: Transaction, run: RunState) -> list[Event]:
 
 def _requeue_if_limited(transaction: Transaction, key: int, workflow: Workflow[..., Any] | None) -> bool:
     """Send a run back to its limit's queue if a changed limit or a rate requires it. Return whether that happened."""
-    if workflow is not None and deployed_limits.requeue(transaction, workflow, key):
+    if workflow is not None and deployed_limits.requeue_if_outdated(transaction, workflow, key):
         return True
     return admission.requeue_if_over_rate(transaction, key)
 
@@ -106,7 +106,7 @@ def _record_claim(
     # Even if the run started with this version, an earlier claim may have moved it to another.
     may_move_back = workflow.version and run.epoch
     if may_move_back or _is_other_version(run, workflow):
-        new_code.log_move(transaction, decision.state, workflow.version, events)
+        new_code.log_version_change(transaction, decision.state, workflow.version, events)
     return decision
 
 
@@ -129,13 +129,13 @@ class Claimer:
         selected: the only workflows to claim, together with the descendants of their runs; None for all workflows of
             the worker's queues.
         rotation: lets the worker's queues take turns; None to claim the oldest runs of all queues.
-        unusable: the keys of runs that are too damaged even to be quarantined. Searches skip them.
+        unusable_keys: the keys of runs that are too damaged even to be quarantined. Searches skip them.
         on_evicted: called on the event loop when a transaction finds that this worker was evicted.
         pauses: the paused queues and workflows, whose runs are not claimed.
         on_pauses_changed: called on the event loop when `pauses` was replaced.
-        backlog: whether there may be ready runs that no search has seen.
-        other_codes: a pair of workflow name and source version for each workflow of this process that another worker
-            has with different code.
+        may_have_backlog: whether there may be ready runs that no search has seen.
+        other_source_versions: a pair of workflow name and source version for each workflow of this process that another
+            worker has with different code.
     """
 
     def __init__(self, host: Host, warm: WarmRuns, concurrency: int) -> None:
@@ -146,64 +146,66 @@ class Claimer:
         self.free_slots = concurrency
         # With a database server, a search fills only half of the slots, so that one half executes while the server
         # commits the other.
-        self._most_at_once = ALL_ROWS if host.store.is_local else max(concurrency // 2, _WORTH_A_COMMIT)
+        self._max_batch_size = ALL_ROWS if host.store.is_local else max(concurrency // 2, _MIN_SERVER_BATCH)
         self.selected: frozenset[str] | None = None
         self.rotation: QueueRotation | None = None
-        self.unusable: set[int] = set()
+        self.unusable_keys: set[int] = set()
         self.on_evicted: Callable[[], None] = lambda: None
         self.pauses = Pauses()
         self.on_pauses_changed: Callable[[], None] = lambda: None
         self._worker_rows: list[tuple[Any, ...]] = []
         """The rows of ``living_workers``, cached for the transaction `_worker_rows_read_in`."""
         self._worker_rows_read_in: Transaction | None = None
-        self.backlog = False
-        self.other_codes: set[tuple[str, str]] = set()
+        self.may_have_backlog = False
+        self.other_source_versions: set[tuple[str, str]] = set()
         self._is_searching = False
         """Whether a search is queued or being committed. There is at most one at a time."""
         self._suspects = CrashSuspects(host.loop, self.on_ready)
-        self._share = FairShare(host.loop, self._search_again)
-        self.capacity = Capacity(host, self._on_room, self._is_in_the_way)
+        self._fair_share = FairShare(host.loop, self._search_again)
+        self.capacity = Capacity(host, self._on_room, self._should_make_way)
         self._room: Room = {}
         """The room that is left after the bookings of the transaction `_room_booked_in`."""
         self._room_booked_in: Transaction | None = None
-        self._without_room: Collection[SharedRoom] = ()
+        self._groups_without_room: Collection[WorkflowGroup] = ()
         """The workflows that the last search skipped because they had no thread or process."""
-        self._portion = self._most_at_once
+        self._batch_size = self._max_batch_size
         """The limit on the runs of the next search. It shrinks when runs were found that had no room."""
         self._lanes = WorkflowCache(lambda workflows: Lanes.of_queues(workflows, host.queues))
-        self._held = WorkflowCache(lambda workflows: held_workflows(workflows, self.pauses))
+        self._paused_workflows = WorkflowCache(lambda workflows: paused_workflows(workflows, self.pauses))
         """The workflows that are paused, or whose declared queue is paused."""
         self._predicted: RunState | None = None
         """The run that the queued search is expected to find; see `on_announced`."""
         self._announcements_since_claim = 0
-        self._last_claimed = 0
+        self._last_claim_count = 0
         """How many runs the last commit claimed."""
 
     # ------------------------------------------------------------ on the event loop
 
     def on_joined(self) -> None:
         """Claim the runs that are already ready, regardless of credit, after a registration or a change of pauses."""
-        self._share.take_backlog()
+        self._fair_share.take_backlog()
         self._search_again()
 
     def on_peers_changed(self, peers: list[Peer]) -> None:
         """Share the work with these other workers from now on. Runs that were left to others can be claimed again."""
-        self._host.left.clear()
+        self._host.skipped_event_by_run.clear()
         peer_versions = {
-            (name, definition.source_version) for peer in peers for name, definition in known_in(peer.accepts).items()
+            (name, definition.source_version)
+            for peer in peers
+            for name, definition in imported_definitions_in(peer.accepts).items()
         }
         workflows = known_workflows()
-        self.other_codes = {
+        self.other_source_versions = {
             (name, source_version)
             for name, source_version in peer_versions
             if name in workflows and workflows[name]._source_version != source_version
         }
-        self._share.set_peers(peers, self.selected, self._host.queues or ())
+        self._fair_share.set_peers(peers, self.selected, self._host.queues or ())
         self.on_ready()
 
     def on_ready(self, runs: int = 1) -> None:
         """Note that about `runs` runs may have become ready, and search for them as soon as a slot is free."""
-        self._share.grant(runs, is_drained=self._is_drained)
+        self._fair_share.grant(runs, is_drained=self._is_drained)
         self._search_again()
 
     def on_announced(self, runs: int, predicted: RunState | None) -> None:
@@ -213,7 +215,7 @@ class Claimer:
         ready one, the next search claims it without reading it, which saves a round trip. After a wrong guess, the
         store retries the transaction, and the search is made as usual.
         """
-        is_only_ready_run = self._is_drained and not self._share.is_waiting
+        is_only_ready_run = self._is_drained and not self._fair_share.is_waiting
         is_likely_ours = is_only_ready_run and not self.is_outpaced
         self._announcements_since_claim += 1
         self.on_ready(runs)
@@ -223,35 +225,38 @@ class Claimer:
     @property
     def is_outpaced(self) -> bool:
         """Whether other workers keep claiming the ready runs before this one can. Safe to read from any thread."""
-        return self._announcements_since_claim >= _OUTPACED_AFTER and bool(self._share.costs)
+        return self._announcements_since_claim >= _OUTPACED_AFTER and bool(self._fair_share.costs)
 
     def reread_pauses(self) -> None:
         """Make the next commit read the pauses and the worker's status again."""
-        if self._host.accepts:
-            self._writer.put_quietly(lambda _: self._store.worker_status_check.request())
+        if self._host.accepts_runs:
+            self._writer.execute_nowait(lambda _: self._store.worker_status_check.request())
 
     def _search_again(self) -> None:
-        self.backlog = True
+        self.may_have_backlog = True
         self.claim_more()
 
     def _on_room(self) -> None:
         """Search again if there is now room for a workflow that the last search skipped."""
-        if self.backlog or self._is_searching:
+        if self.may_have_backlog or self._is_searching:
             return
         room: Room = {}
-        if any(self.capacity.fits(group.example, room) for group in self._without_room):
+        if any(self.capacity.fits(group.example, room) for group in self._groups_without_room):
             self._search_again()
 
-    def _is_in_the_way(self, attempt: Attempt) -> bool:
+    def _should_make_way(self, attempt: Attempt) -> bool:
         """Return whether a run that waits for a thread or process keeps other runs out, or could execute elsewhere."""
         if self.rotation is not None and attempt.claim.workflow._pool:
             return True  # A task that was claimed in advance has taken the turn of another queue.
-        return self.free_slots <= 0 or (attempt.claim.state.queue or attempt.claim.state.workflow) in self._share.costs
+        return (
+            self.free_slots <= 0
+            or (attempt.claim.state.queue or attempt.claim.state.workflow) in self._fair_share.costs
+        )
 
     @property
     def _is_drained(self) -> bool:
         """Whether this worker knows of no ready run that it has yet to search for."""
-        return not (self.backlog or self._is_searching or self._without_room)
+        return not (self.may_have_backlog or self._is_searching or self._groups_without_room)
 
     def on_commit(self, batch: CommitBatch) -> None:
         """Grant credit for the runs that a commit of this process made ready, including those that it also claimed.
@@ -259,17 +264,17 @@ class Claimer:
         If other workers have different code, this also wakes the newly parked runs that have unread messages, which
         that code may be able to read.
         """
-        self._last_claimed = len(batch.claimed)
-        if self.other_codes and (
+        self._last_claim_count = len(batch.claimed)
+        if self.other_source_versions and (
             parked_keys := [key for key, change in batch.changes.items() if change.state.is_parked]
         ):
-            self._writer.put_quietly(partial(new_code.wake_parked, keys=parked_keys))
-        if self._share.costs:
+            self._writer.execute_nowait(partial(new_code.wake_parked, keys=parked_keys))
+        if self._fair_share.costs:
             ready_count = sum(change.state.ready_at is not None for change in batch.changes.values())
             # A claimed run with events besides its claim became ready in this same commit.
             ready_count += sum(len(batch.changes[state.key].events) > 1 for state, _ in batch.claimed)
             if ready_count:
-                self._share.grant(ready_count, is_drained=self._is_drained)
+                self._fair_share.grant(ready_count, is_drained=self._is_drained)
 
     def on_started(self, state: RunState, *, has_waited: bool = False) -> None:
         """Take a slot for a newly claimed run, or for a lingering run that `has_waited` and now continues."""
@@ -280,8 +285,8 @@ class Claimer:
         self._announcements_since_claim = 0
         if state.deaths:
             self._suspects.on_started(state)
-        elif self._share.costs:
-            self._share.pay(state.key, state.queue or state.workflow)
+        elif self._fair_share.costs:
+            self._fair_share.pay(state.key, state.queue or state.workflow)
 
     def on_stopped(self, key: int, *, has_slot: bool = True) -> None:
         """Free the slot and refund the credit of a run that has ended or is only waiting, and claim another run.
@@ -292,37 +297,37 @@ class Claimer:
         self._suspects.on_stopped(key)
         if key in self.capacity.workflow_by_run:
             del self.capacity.workflow_by_run[key]
-        if self._without_room:
+        if self._groups_without_room:
             self._on_room()
-        if self._share.costs and self._share.refund(key):
-            self.backlog = True
-        if self.backlog:
+        if self._fair_share.costs and self._fair_share.refund(key):
+            self.may_have_backlog = True
+        if self.may_have_backlog:
             self.claim_more()
 
     def claim_more(self) -> None:
         """Queue a search for ready runs, if there may be some, a slot is free, and no search is under way."""
         host = self._host
-        if self.backlog and not self._is_searching and host.accepts and self._free_slots_in(None) > 0:
-            self._is_searching, self.backlog = True, False
-            self._writer.put(FunctionOperation(self._claim_ready, self._claimed_ready))
+        if self.may_have_backlog and not self._is_searching and host.accepts_runs and self._free_slots_in(None) > 0:
+            self._is_searching, self.may_have_backlog = True, False
+            self._writer.put(FunctionOperation(self._claim_ready, self._on_search_done))
 
-    def _claimed_ready(self, operation: Operation) -> None:
+    def _on_search_done(self, operation: Operation) -> None:
         """Handle the outcome of a search: retry it, search again, or give other workers time to take their share."""
         self._is_searching = False
         self._predicted = None
         if operation.error is not None:
-            self.backlog = True
+            self.may_have_backlog = True
             self._host.loop.call_later(_RETRY_S, self.claim_more)
             return
         has_more, has_deferred = operation.result
         if has_deferred:
-            self._share.wait(self._store.lag_s)
+            self._fair_share.wait(self._store.lag_s)
         elif not has_more:
-            self._share.stop_waiting()
+            self._fair_share.stop_waiting()
             self._give_way_to_starts()
-        self.backlog = self.backlog or has_more
+        self.may_have_backlog = self.may_have_backlog or has_more
         self.claim_more()
-        if self._without_room:
+        if self._groups_without_room:
             self._host.loop.call_soon(self._on_room)  # Deferred until `on_started` has counted the claimed runs.
 
     def _give_way_to_starts(self) -> None:
@@ -330,10 +335,10 @@ class Claimer:
 
         The processes that start runs then get the lock, and this worker makes fewer and larger commits.
         """
-        is_stream = self._last_claimed > 1
+        is_stream = self._last_claim_count > 1
         if is_stream and self._store.is_contended:
-            self._writer.give_way()
-            self.backlog = True  # The search that follows also reads what was committed in the meantime.
+            self._writer.back_off()
+            self.may_have_backlog = True  # The search that follows also reads what was committed in the meantime.
 
     # ------------------------------------------------------------ in a transaction
 
@@ -341,7 +346,7 @@ class Claimer:
         """Return the claim to commit together with a run's start; None if the run cannot begin here at once."""
         host = self._host
         workflow = known_workflows().get(start.workflow)
-        if workflow is None or not host.accepts or host.key is None:
+        if workflow is None or not host.accepts_runs or host.key is None:
             return None
         if not self._serves(start.workflow, start.queue or workflow.queue):
             return None
@@ -362,7 +367,7 @@ class Claimer:
         serves_queue = self._host.queues is None or queue in self._host.queues
         return serves_queue and (self.selected is None or workflow in self.selected)
 
-    def is_paused(self, run: RunState, load: Load) -> bool:
+    def is_paused(self, run: RunState, load: RunLoader) -> bool:
         """Return whether the queue or workflow of a run, or of an ancestor, is paused. Safe from any thread."""
         paused = self.pauses.find_paused(run, load, lambda name: getattr(known_workflows().get(name), "queue", None))
         return paused is not None
@@ -374,7 +379,7 @@ class Claimer:
         nothing but a paused queue or workflow.
         """
         is_paused = self.is_paused(run, transaction.state_if_any)
-        hold = hold_on(run, transaction.now if run.started_at is None else None, is_queue_paused=is_paused)
+        hold = hold_reason_of(run, transaction.now if run.started_at is None else None, is_queue_paused=is_paused)
         needs_worker = hold == "timeout" or run.cancel == "asked"
         if needs_worker:
             return "queue" if is_paused else None
@@ -387,11 +392,11 @@ class Claimer:
         those become ready too.
         """
         host = self._host
-        self._claim_rated(transaction)
+        self._claim_rate_limited(transaction)
         overflow.admit_queued_runs(transaction)
-        if not host.accepts or host.key is None or not self._is_registered(transaction):
+        if not host.accepts_runs or host.key is None or not self._is_registered(transaction):
             return
-        ready = [altered.state for altered in transaction.altered if altered.state.ready_at is not None]
+        ready = [altered.state for altered in transaction.dirty_runs if altered.state.ready_at is not None]
         if ready:
             self._prefetch(transaction, ready)
             self._claim_share_of(transaction, ready)
@@ -406,7 +411,7 @@ class Claimer:
     def _claim_share_of(self, transaction: Transaction, ready: list[RunState]) -> None:
         """Claim each newly ready run for which this worker has the code, the credit and the room."""
         credit: float = len(ready)  # This anticipates the credit that `on_commit` will grant for these runs.
-        if self._share.costs:
+        if self._fair_share.costs:
             credit += self._credit_in(transaction, is_drained=self._is_drained)
         workflows = known_workflows()
         for run in ready:
@@ -424,7 +429,7 @@ class Claimer:
 
     def _may_execute(self, transaction: Transaction, run: RunState, workflow: Workflow[..., Any]) -> bool:
         """Return whether this worker is responsible for a newly ready run, and nothing holds the run."""
-        is_left_to_others = self._host.left.get(run.key) == run.event
+        is_left_to_others = self._host.skipped_event_by_run.get(run.key) == run.event
         if is_left_to_others or run.format > NEWEST_FORMAT:
             return False
         if self._host.queues is not None and (run.queue or workflow.queue) not in self._host.queues:
@@ -447,13 +452,13 @@ class Claimer:
             return self._fits(transaction, run.workflow, run.expires_at)
         return True
 
-    def _claim_rated(self, transaction: Transaction) -> None:
+    def _claim_rate_limited(self, transaction: Transaction) -> None:
         """Claim the rate-limited runs that a search has chosen, before younger runs are admitted.
 
-        `_take` postpones these claims to the end of the transaction, when all the queues of limits that the commit
-        touches are known and can be locked in a fixed order.
+        `_claim_if_affordable` postpones these claims to the end of the transaction, when all the queues of limits that
+        the commit touches are known and can be locked in a fixed order.
         """
-        keys, transaction.rated_claims = transaction.rated_claims, []
+        keys, transaction.rate_limited_claims = transaction.rate_limited_claims, []
         if keys:
             limit_queues = (transaction.state(key).line for key in keys)
             admission.lock_all(transaction, [*transaction.changed_queues, *filter(None, limit_queues)])
@@ -473,7 +478,7 @@ class Claimer:
                 self.pauses = Pauses(pauses)
                 host.loop.call_soon_threadsafe(self.on_pauses_changed)
             if status != "alive":
-                host.accepts = False
+                host.accepts_runs = False
                 host.loop.call_soon_threadsafe(self.on_evicted)
                 return False
             self._store.worker_status_check.mark_done()
@@ -484,7 +489,7 @@ class Claimer:
 
         The result is 0 while the worker's thread pool is exhausted.
         """
-        claimed = 0 if transaction is None else len(transaction.claimed) + len(transaction.rated_claims)
+        claimed = 0 if transaction is None else len(transaction.claimed) + len(transaction.rate_limited_claims)
         return 0 if self._host.threads.is_exhausted else self.free_slots - claimed
 
     def _fits(
@@ -507,31 +512,31 @@ class Claimer:
 
     def _cost_of(self, run: RunState) -> int:
         """Return a run's cost in credit. A warm run is free, so it is never left to a worker that must replay it."""
-        return 0 if run.key in self._warm.copies else self._share.costs.get(run.queue or run.workflow, 0)
+        return 0 if run.key in self._warm.copies else self._fair_share.costs.get(run.queue or run.workflow, 0)
 
     def _credit_in(self, transaction: Transaction, *, is_drained: bool = False) -> float:
         """Return the credit that remains after the claims of a transaction."""
-        costs = self._share.costs
+        costs = self._fair_share.costs
         spent = sum(costs.get(state.queue or state.workflow, 0) for state, _ in transaction.claimed)
-        return self._share.credit(is_drained=is_drained) - spent
+        return self._fair_share.credit(is_drained=is_drained) - spent
 
-    def _claim_ready(self, transaction: Transaction) -> _Remaining:
+    def _claim_ready(self, transaction: Transaction) -> _SearchOutcome:
         """Fill the free slots with ready runs. This is the operation that `claim_more` queues."""
         # The prediction is used once, so that a retry of this transaction makes a real search.
         predicted, self._predicted = self._predicted, None
-        self._without_room = ()
-        if not self._host.accepts or not self._is_registered(transaction):
-            return _Remaining()
+        self._groups_without_room = ()
+        if not self._host.accepts_runs or not self._is_registered(transaction):
+            return _SearchOutcome()
         slots = self._free_slots_in(transaction)
         if slots <= 0:
-            return _Remaining(has_more=True)  # The search still has to be made.
+            return _SearchOutcome(has_more=True)  # The search still has to be made.
 
         credit = self._credit_in(transaction)
-        if predicted is not None and (assumed := self._assume_found(transaction, predicted)) is not None:
+        if predicted is not None and (assumed := self._result_from_prediction(transaction, predicted)) is not None:
             return self._claim_found(transaction, assumed, credit, may_lack_room=True)
         return self._search_and_claim(transaction, slots, credit)
 
-    def _assume_found(self, transaction: Transaction, predicted: RunState) -> Ready | None:
+    def _result_from_prediction(self, transaction: Transaction, predicted: RunState) -> SearchResult | None:
         """Return a predicted run as if a search had found it; None if a real search is needed.
 
         The run is not read, so a prediction is usable only if the claim does nothing but set the owner.
@@ -548,40 +553,42 @@ class Claimer:
             return None
         if self.rotation is not None:
             self.rotation.begin_search(())
-        return Ready([predicted.key], has_more=False, has_suspects=False, queues=[queue])
+        return SearchResult([predicted.key], has_more=False, has_suspects=False, queues=[queue])
 
-    def _search_and_claim(self, transaction: Transaction, slots: int, credit: float) -> _Remaining:
+    def _search_and_claim(self, transaction: Transaction, slots: int, credit: float) -> _SearchOutcome:
         """Search the lanes that the credit allows, and claim first the crash suspects and then the other runs."""
-        costs = self._share.costs
+        costs = self._fair_share.costs
         served = self._lanes.get(self._host.queues)
         lanes = served if credit > 0 else served.only_free(costs)
         has_deferred_lanes = lanes != served
         if not lanes.names:
-            return _Remaining(has_left=has_deferred_lanes)
+            return _SearchOutcome(has_deferred=has_deferred_lanes)
         limited_groups = self.capacity.limited_workflows()
-        self._without_room = [
+        self._groups_without_room = [
             group for group in limited_groups if not self._fits(transaction, group.example, books=False)
         ]
 
-        limit = min(lanes.affordable_runs(slots, credit, costs), self._portion)
+        limit = min(lanes.affordable_runs(slots, credit, costs), self._batch_size)
         ready = self._search(transaction, lanes, UNSUSPECTED, limit)
         has_claimed_suspects = ready.has_suspects and self._claim_suspects(transaction, lanes)
         remaining = self._claim_found(transaction, ready, credit, may_lack_room=bool(limited_groups))
-        return _Remaining(remaining.has_more or has_claimed_suspects, remaining.has_left or has_deferred_lanes)
+        return _SearchOutcome(remaining.has_more or has_claimed_suspects, remaining.has_deferred or has_deferred_lanes)
 
-    def _claim_found(self, transaction: Transaction, ready: Ready, credit: float, *, may_lack_room: bool) -> _Remaining:
+    def _claim_found(
+        self, transaction: Transaction, ready: SearchResult, credit: float, *, may_lack_room: bool
+    ) -> _SearchOutcome:
         """Claim the runs of a search until slots or room run out, and adapt the limit of the next search."""
-        self._portion = min(2 * self._portion, self._most_at_once)
+        self._batch_size = min(2 * self._batch_size, self._max_batch_size)
         has_deferred = False
         for index, key in enumerate(ready.keys):
             if self._free_slots_in(transaction) <= 0:
-                return _Remaining(has_more=True, has_left=has_deferred)
+                return _SearchOutcome(has_more=True, has_deferred=has_deferred)
             if may_lack_room and not self._fits(transaction, *_workflow_and_expiry(transaction, key)):
                 # A search loads and locks all that it finds, so the next one asks for about twice as many runs as this
                 # one could use.
-                self._portion = 2 * index + 2
-                return _Remaining(has_more=True, has_left=has_deferred)
-            cost = self._take(transaction, key, credit)
+                self._batch_size = 2 * index + 2
+                return _SearchOutcome(has_more=True, has_deferred=has_deferred)
+            cost = self._claim_if_affordable(transaction, key, credit)
             if cost is None:
                 has_deferred = True
                 continue
@@ -590,7 +597,7 @@ class Claimer:
                 self.rotation.end_turn(ready.queues[index])
         # If there are more ready runs but the search returned none, other workers have locked them. Those workers will
         # claim them or announce them again, so there is no need to search again.
-        return _Remaining(has_more=ready.has_more and bool(ready.keys), has_left=has_deferred)
+        return _SearchOutcome(has_more=ready.has_more and bool(ready.keys), has_deferred=has_deferred)
 
     def _claim_suspects(self, transaction: Transaction, lanes: Lanes) -> bool:
         """Claim the crash suspects that may begin now, regardless of credit. Return whether any were found."""
@@ -600,14 +607,14 @@ class Claimer:
             # A prime suspect must not start together with the suspects that were just claimed.
             if slots > 0 and not (deaths is PRIME_SUSPECTS and suspect_count):
                 for key in self._search(transaction, lanes, deaths, slots).keys:
-                    self._take(transaction, key, inf)
+                    self._claim_if_affordable(transaction, key, inf)
                     suspect_count += 1
         return suspect_count > 0
 
-    def _take(self, transaction: Transaction, key: int, credit: float) -> int | None:
+    def _claim_if_affordable(self, transaction: Transaction, key: int, credit: float) -> int | None:
         """Claim a run that a search found, and return its cost; None if the run is left to others for lack of credit.
 
-        A rate-limited run is only noted here, and claimed by `_claim_rated`.
+        A rate-limited run is only noted here, and claimed by `_claim_rate_limited`.
         """
         try:
             run = transaction.state(key)
@@ -619,26 +626,26 @@ class Claimer:
         if cost and credit <= 0:
             return None
         if is_rate_limited:
-            transaction.rated_claims.append(key)
+            transaction.rate_limited_claims.append(key)
         else:
             self.claim(transaction, key)
         return cost
 
-    def _search(self, transaction: Transaction, lanes: Lanes, deaths: range, limit: int) -> Ready:
+    def _search(self, transaction: Transaction, lanes: Lanes, deaths: range, limit: int) -> SearchResult:
         """Return the oldest ready runs in the lanes whose number of worker crashes is in `deaths`.
 
-        Runs are skipped if they have no room, are paused, were left to other workers, or are `unusable`.
+        Runs are skipped if they have no room, are paused, were left to other workers, or are `unusable_keys`.
         """
-        for group in self._without_room:
+        for group in self._groups_without_room:
             lanes = lanes.without_workflows(group.workflows)
         if self.pauses:
-            lanes = lanes.only_unpaused(transaction, self.pauses, self._held.get(self.pauses.text))
-        skipped = [*self._host.left.copy(), *self.unusable]
-        search = Search(lanes, self.selected, deaths, skipped, limit)
+            lanes = lanes.only_unpaused(transaction, self.pauses, self._paused_workflows.get(self.pauses.text))
+        skipped = [*self._host.skipped_event_by_run.copy(), *self.unusable_keys]
+        search = ReadyRunSearch(lanes, self.selected, deaths, skipped, limit)
         if self.rotation is None:
             return search.run(transaction)
-        queues = self.rotation.begin_search([group.example for group in self._without_room])
-        return search.run_in_turn(transaction, queues)
+        queues = self.rotation.begin_search([group.example for group in self._groups_without_room])
+        return search.run_round_robin(transaction, queues)
 
     def claim(self, transaction: Transaction, key: int) -> None:
         """Claim a run in this transaction: set its owner and epoch, and read its journal if that is short.
@@ -656,7 +663,7 @@ class Claimer:
             events = _short_journal(transaction, run)
             workflow = known_workflows().get(run.workflow)
             if self._is_for_other_code(transaction, run, workflow):
-                self._host.left[key] = run.event
+                self._host.skipped_event_by_run[key] = run.event
                 return
             if _requeue_if_limited(transaction, key, workflow):
                 return
@@ -666,10 +673,10 @@ class Claimer:
         except Exception as error:
             if transaction.fails_whole_batch(error):
                 raise
-            transaction.drop()
+            transaction.drop_staged()
             self.quarantine(transaction, key, str(error))
             return
-        transaction.keep()
+        transaction.keep_staged()
         transaction.claimed.append((decision.state, [*events, *decision.events]))
 
     def _set_aside_if_held(self, transaction: Transaction, run: RunState) -> bool:
@@ -681,10 +688,10 @@ class Claimer:
             case None:
                 return False
             case "queue":  # An ancestor's queue is paused, which a search cannot see.
-                self._host.left[run.key] = run.event
+                self._host.skipped_event_by_run[run.key] = run.event
             case "expiry":
                 transaction.apply(run.key, c.TimerDue())
-                transaction.keep()
+                transaction.keep_staged()
             case _:
                 old_workers.correct_readiness(transaction, run)
         return True
@@ -693,10 +700,10 @@ class Claimer:
         """Return whether another worker has the run's own version, or the newer code for which the run was woken."""
         if _is_other_version(run, workflow) and self._has_matching_worker(transaction, run):
             return True
-        if not self.other_codes or not run.wake:
+        if not self.other_source_versions or not run.wake:
             return False
         source_version = "" if workflow is None else workflow._source_version
-        return new_code.is_woken_for_other(transaction, run, source_version)
+        return new_code.is_woken_for_other_code(transaction, run, source_version)
 
     def _has_matching_worker(self, transaction: Transaction, run: RunState) -> bool:
         """Return whether another worker has a run's own version, unless that failed to match the journal."""
@@ -715,9 +722,9 @@ class Claimer:
         try:
             self._open_attention(transaction, key, problem)
         except (OSProtocolError, ValueError, KeyError, TypeError) as error:
-            transaction.drop()
-            if key not in self.unusable:
-                self.unusable.add(key)
+            transaction.drop_staged()
+            if key not in self.unusable_keys:
+                self.unusable_keys.add(key)
                 logging.getLogger("osprotocol").error("cannot execute the run in row %d: %s (%s)", key, problem, error)
 
     def _open_attention(self, transaction: Transaction, key: int, problem: str) -> None:
@@ -733,7 +740,7 @@ class Claimer:
         # A cancel has closed the earlier request about the damage. No cleanup can run, so the run ends at once.
         if any(request.payload == payload and request.status == "cancelled" for request in requests):
             transaction.apply(key, c.Cancel("damaged journal", graceful=False))
-            transaction.keep()
+            transaction.keep_staged()
             return
         transaction.apply(
             key,
@@ -741,4 +748,4 @@ class Claimer:
                 None, transaction.next_request_key(), "attention", None, prompt, payload, digest(prompt.encode())
             ),
         )
-        transaction.keep()
+        transaction.keep_staged()

@@ -60,7 +60,7 @@ class Completer:
     """Turns the end of an attempt, a timeout or a cancel request into the command that records it.
 
     Attributes:
-        errors: the exception of each failure that is being committed, by run key. The failure's alert reads it.
+        errors_by_run: the exception of each failure that is being committed, by run key. The failure's alert reads it.
     """
 
     def __init__(self, host: Host, logs: RunLogs, callbacks: Callbacks, tasks: BackgroundTasks) -> None:
@@ -68,7 +68,7 @@ class Completer:
         self._logs = logs
         self._callbacks = callbacks
         self._tasks = tasks
-        self.errors: dict[int, BaseException] = {}
+        self.errors_by_run: dict[int, BaseException] = {}
 
     def end_with_result(self, attempt: Attempt, result: Any) -> None:
         """End an attempt whose code returned.
@@ -132,7 +132,7 @@ class Completer:
         failure, causes = _as_exception(error), causes_of(error)
         # Without `causes`, the workflow's own code raised the error, and not a step.
         if isinstance(error, RetryLater) and error.pause_limit and not causes:
-            failure = error = _pause_outside_step(attempt, error)
+            failure = error = _misplaced_pause_error(attempt, error)
         is_retryable = None
         if replayed := replayed_failures(attempt, causes):
             is_retryable = await self._is_retryable(attempt, failure)
@@ -141,8 +141,8 @@ class Completer:
             if not is_retryable:
                 text = f"this retry has only replayed the failure of {replayed[0].description}, which is not retryable"
                 attempt.claim.warn_once(f"{text}; another retry by hand executes that work")
-        command = await self._failure(attempt, failure, is_retryable)
-        self.errors[attempt.claim.key] = error
+        command = await self._build_fail_command(attempt, failure, is_retryable)
+        self.errors_by_run[attempt.claim.key] = error
         self._finish(attempt, command, causes)
 
     async def _plan_again(self, attempt: Attempt, error: Exception, replayed: Sequence[Recorded]) -> bool:
@@ -154,10 +154,10 @@ class Completer:
         claim, committed = attempt.claim, self._host.loop.create_future()
         failed_at = max(record.last.at for record in replayed)
         not_before = failed_at + (_requested_delay_ms(attempt, error) or 0) * US_PER_MS
-        self._host.running.parts.store_endings()
+        self._host.running.parts.store_end_markers()
         self._logs.flush()
         plan = partial(plan_again, claim.key, claim.epoch, causes_of(error), not_before)
-        if claim.state.length > SHORT_JOURNAL_EVENTS:
+        if claim.state.chapter_length > SHORT_JOURNAL_EVENTS:
             self._host.writer.expect_large()
         attempt.write_buffer.transact(plan, committed.set_result)
         operation: Operation = await asyncio.shield(committed)
@@ -177,7 +177,7 @@ class Completer:
             self._log_error(attempt, subject, error)
         elif attempt.barrier.is_cancel_held_back:
             claim.log("info", "the code reached its end while the cancel waited for a cleanup, so no handler got it")
-        self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=cancellation.unfinished))
+        self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=cancellation.unfinished_cleanup))
 
     def end_cut_off(self, attempt: Attempt) -> None:
         """End a cancelled run whose code was halted, so that its only cleanup was the undos of its sagas."""
@@ -217,7 +217,7 @@ class Completer:
                 self._logs.recount(attempt.claim.key)
 
         self._logs.flush()
-        self._host.running.parts.store_endings()
+        self._host.running.parts.store_end_markers()
         attempt.write_buffer.transact(begin, done)
 
     def _finish(self, attempt: Attempt, command: c.Command, causes: Sequence[str] = ()) -> None:
@@ -233,25 +233,25 @@ class Completer:
             return Grouped(cleanups.report_unfinished, transaction.apply(attempt.claim.key, command).state)
 
         def done(operation: Operation) -> None:
-            if self.errors:
-                self.errors.pop(attempt.claim.key, None)
+            if self.errors_by_run:
+                self.errors_by_run.pop(attempt.claim.key, None)
             if isinstance(operation.error, StoreError):
                 attempt.claim.release()
 
         if self._host.running.parts.ended:
-            self._host.running.parts.store_endings()
+            self._host.running.parts.store_end_markers()
         for rejection in attempt.diagnostics.unread_rejections.values():
             attempt.claim.warn_once(rejection.warning)
         self._logs.flush()  # The log goes first, so that a reader who sees the end can read all of it.
         if isinstance(command, c.Fail):
-            if attempt.claim.state.length > SHORT_JOURNAL_EVENTS and (command.retry or len(causes) > 1):
+            if attempt.claim.state.chapter_length > SHORT_JOURNAL_EVENTS and (command.retry or len(causes) > 1):
                 # `record_failure` will read the long journal, which must not block the event loop.
                 self._host.writer.expect_large()
             attempt.write_buffer.transact(partial(record_failure, attempt.claim.key, command, causes), done)
         elif type(command) is c.EndCancelled and command.unfinished is not None:
             attempt.write_buffer.transact(end_and_report, done)
         else:
-            attempt.write_buffer.end(command, done)
+            attempt.write_buffer.send_last(command, done)
 
     def _log_error(self, attempt: Attempt, subject: str, error: Exception) -> None:
         """Write an error to the run's log, even if the log is full. `subject` names what has failed."""
@@ -266,7 +266,7 @@ class Completer:
         """
         if is_terminal(error):
             return False
-        if _is_own_request(attempt, error):
+        if _has_requested_retry(attempt, error):
             return True
         should_retry = self._callbacks.function_of(attempt, "retry", "should_retry")
         if should_retry is None:
@@ -274,7 +274,7 @@ class Completer:
         claim = attempt.claim
         return bool(await self._callbacks.call_back(claim.key, "should_retry", should_retry, error, run=claim.state))
 
-    async def _failure(self, attempt: Attempt, error: Exception, is_retryable: bool | None = None) -> c.Fail:
+    async def _build_fail_command(self, attempt: Attempt, error: Exception, is_retryable: bool | None = None) -> c.Fail:
         """Log an error, call the retry callbacks, and return the command that fails or retries the attempt.
 
         Pass `is_retryable` if `_is_retryable` was called already, so that ``should_retry`` is not called twice.
@@ -292,15 +292,15 @@ class Completer:
                 claim.key, "on_retry", on_retry, error, claim.state.attempt, run=claim.state
             )
         after_ms = _requested_delay_ms(attempt, error)
-        info = encode(_info_of(error, after_ms))
+        info = encode(_stored_error_info(error, after_ms))
         command = c.Fail(claim.epoch, info, will_retry, self._host.ids.fraction(), traceback=traceback_of(error))
         # A delay that the run itself requested replaces the backoff. One that a step or child run requested is only a
         # minimum.
-        if _is_own_request(attempt, error):
+        if _has_requested_retry(attempt, error):
             return command._replace(after_ms=after_ms)
         return command._replace(least_ms=after_ms or 0)
 
-    async def judge_cancel(self, attempt: Attempt) -> None:
+    async def consult_before_cancel(self, attempt: Attempt) -> None:
         """Call ``before_cancel``, and record whether the cancel goes ahead.
 
         Only a result of False vetoes the cancel. An exception does not, nor does a call that takes over five seconds.
@@ -312,12 +312,14 @@ class Completer:
                 is_vetoed = await asyncio.wait_for(verdict, limits.BEFORE_CANCEL_MS / 1_000) is False
             except TimeoutError:
                 text = encode({"callback": "before_cancel", "error": "TimeoutError", "message": "took longer than 5 s"})
-                self._host.writer.put_quietly(
+                self._host.writer.execute_nowait(
                     lambda transaction: transaction.apply(attempt.claim.key, c.Note("callback.error", text))
                 )
-        attempt.write_buffer.send(c.JudgeCancel(attempt.claim.epoch, is_vetoed), attempt.cancellation.judged)
+        attempt.write_buffer.send(
+            c.ResolveCancel(attempt.claim.epoch, is_vetoed), attempt.cancellation.on_verdict_committed
+        )
 
-    async def judge_timeout(self, attempt: Attempt) -> None:
+    async def apply_timeout(self, attempt: Attempt) -> None:
         """Apply the run's timeout policy if its time is up: fail the attempt, cancel the run, or only notify.
 
         ``on_timeout_callback`` is queued once the timeout is committed.
@@ -325,16 +327,16 @@ class Completer:
         state = attempt.claim.state
         due_at, now = timeout_at(state), self._host.clock.now()
         is_due = is_overdue(state) or (due_at is not None and due_at <= now)
-        if not is_due or attempt.claim.is_over or "timeout" in attempt.eviction.verdicts:
+        if not is_due or attempt.claim.is_over or "timeout" in attempt.eviction.pending_verdicts:
             return
         policy = parse_policy(state.policy)
-        if policy.on_timeout == "fail" and _rolls_back_first(attempt):
+        if policy.on_timeout == "fail" and _halt_for_rollback(attempt):
             return
-        attempt.eviction.set_judging("timeout", True)
+        attempt.eviction.set_verdict_pending("timeout", True)
         callback = self._callbacks.function_of(attempt, "timeout", "on_timeout_callback")
 
         def on_recorded(operation: Operation) -> None:
-            attempt.eviction.set_judging("timeout", False)
+            attempt.eviction.set_verdict_pending("timeout", False)
             if operation.error is not None:
                 attempt.claim.lose(operation.error)
             elif callback is not None:
@@ -346,7 +348,7 @@ class Completer:
         attempt.claim.log("warning", f"the run is over its timeout of {policy.timeout_ms} ms")
 
         def record_timeout(transaction: Transaction) -> Any:
-            decision = transaction.apply(attempt.claim.key, c.PassTimeout(attempt.claim.epoch))
+            decision = transaction.apply(attempt.claim.key, c.RecordTimeout(attempt.claim.epoch))
             if policy.on_timeout == "cancel":
                 reason = f"timed out after {policy.timeout_ms} ms"
                 transaction.apply(attempt.claim.key, c.Cancel("timeout", reason, None))
@@ -359,27 +361,27 @@ class Completer:
 
         The run may be cancelled or lost during each wait here, and the attempt is then not failed.
         """
-        self._host.running.record_now(self._host.running.of(attempt.claim.key))
+        self._host.running.record_now(self._host.running.of_run(attempt.claim.key))
         # A thread cannot be stopped. Under a concurrency limit, the run keeps its slot until its threads have ended.
         if attempt.cancellation.threads and attempt.cancellation.has_concurrency_limit():
-            for step in self._host.running.of(attempt.claim.key):
+            for step in self._host.running.of_run(attempt.claim.key):
                 step.stop()
-            await attempt.cancellation.outlast_threads()
+            await attempt.cancellation.wait_for_threads_after_timeout()
             if attempt.claim.state.cancel == "cancelling" or attempt.claim.is_over:
                 return
         await self._host.processes.stop_steps_of([attempt.barrier])
         timeout_ms = parse_policy(attempt.claim.state.policy).timeout_ms or 0
         error = RunTimedOutError(attempt.claim.id, timeout_ms, attempt.claim.state.attempt)
-        command = await self._failure(attempt, error)
+        command = await self._build_fail_command(attempt, error)
         is_cleaning_up = attempt.cancellation.is_cleaning_up and not attempt.barrier.is_paused
         if not (is_cleaning_up or attempt.claim.is_over):
             self._logs.flush()
-            for parts in filter(None, [step.parts for step in self._host.running.of(attempt.claim.key)]):
+            for parts in filter(None, [step.parts for step in self._host.running.of_run(attempt.claim.key)]):
                 self._host.running.parts.discard(parts)
-            _leave_after_timeout(attempt, command._replace(is_timeout=True), on_recorded)
+            _unwind_and_fail(attempt, command._replace(is_timeout=True), on_recorded)
 
 
-def _leave_after_timeout(attempt: Attempt, command: c.Fail, done: Callable[[Operation], None]) -> None:
+def _unwind_and_fail(attempt: Attempt, command: c.Fail, done: Callable[[Operation], None]) -> None:
     """Unwind the code and fail the attempt. Its retry keeps all recorded results, unless a saga has rolled back."""
     report_running_steps(attempt)
     if attempt.sagas is None and attempt.claim.state.format < SAGAS:
@@ -389,7 +391,7 @@ def _leave_after_timeout(attempt: Attempt, command: c.Fail, done: Callable[[Oper
     attempt.write_buffer.transact(partial(record_failure, attempt.claim.key, command, ()), done)
 
 
-def _rolls_back_first(attempt: Attempt) -> bool:
+def _halt_for_rollback(attempt: Attempt) -> bool:
     """Halt an attempt that has timed out inside `ctx.saga`, so that the saga rolls back.
 
     Returns:
@@ -405,13 +407,13 @@ def _rolls_back_first(attempt: Attempt) -> bool:
     from osprotocol._runtime.operations.sagas.supervisor import supervisor_of  # Imported late; see `Worker.start_code`.
 
     if not (attempt.barrier.is_halted or attempt.claim.state.timed_out):
-        attempt.write_buffer.send(c.PassTimeout(attempt.claim.epoch))
+        attempt.write_buffer.send(c.RecordTimeout(attempt.claim.epoch))
     supervisor_of(attempt).halt("timeout")
     attempt.pump()
     return True
 
 
-def _pause_outside_step(attempt: Attempt, request: RetryLater) -> Exception:
+def _misplaced_pause_error(attempt: Attempt, request: RetryLater) -> Exception:
     """Return the error for a workflow that raised ``RetryLater(pause_limit=True)`` outside a step."""
     problem = "RetryLater(pause_limit=True) pauses the limit of a step; raise it in a step that has limit="
     error = WorkflowDefinitionError(attempt.claim.workflow.name, problem)
@@ -428,7 +430,7 @@ def _as_exception(error: BaseException) -> Exception:
     return wrapper
 
 
-def _is_own_request(attempt: Attempt, error: Exception) -> bool:
+def _has_requested_retry(attempt: Attempt, error: Exception) -> bool:
     """Return whether the run itself has raised `RetryLater`, which overrides ``should_retry`` and the backoff."""
     # A task and its only step count as one. But if a step of a workflow raises `RetryLater`, the workflow's own rules
     # for a retry still apply.
@@ -443,7 +445,7 @@ def _requested_delay_ms(attempt: Attempt, error: Exception) -> int | None:
     return attempt.local(RequestedDelays).longest_ms(causes_of(error))
 
 
-def _info_of(error: Exception, after_ms: int | None) -> dict[str, Any]:
+def _stored_error_info(error: Exception, after_ms: int | None) -> dict[str, Any]:
     """Return the description of an error that the run stores, with the details that a retry needs."""
     details = item_details(failed_items_of(error))
     if isinstance(error, RunTimedOutError):

@@ -33,34 +33,34 @@ class CrashSuspects:
         self._loop = loop
         self._on_slot = on_slot
         self._on_probation: set[int] = set()
-        self._at_once = 1
+        self._max_on_probation = 1
         """How many suspects may be on probation at once."""
-        self._prime: int | None = None
+        self._prime_suspect_key: int | None = None
         """The key of the prime suspect that is executing, if any."""
 
     def slots_by_deaths(self) -> dict[range, int]:
         """Return how many suspects and prime suspects may start now. The caller must not start both kinds at once."""
         return {
-            SUSPECTS: self._at_once - len(self._on_probation) if self._prime is None else 0,
-            PRIME_SUSPECTS: 1 if self._prime is None and not self._on_probation else 0,
+            SUSPECTS: self._max_on_probation - len(self._on_probation) if self._prime_suspect_key is None else 0,
+            PRIME_SUSPECTS: 1 if self._prime_suspect_key is None and not self._on_probation else 0,
         }
 
     def on_started(self, state: RunState) -> None:
         """Put a claimed run on probation, or note that it is the executing prime suspect."""
         if state.deaths > 1:
-            self._prime = state.key
+            self._prime_suspect_key = state.key
         elif state.deaths:
             self._on_probation.add(state.key)
             self._loop.call_later(_PROBATION_S, self._end_probation, state.key)
 
     def on_stopped(self, key: int) -> None:
         """Clear a run that has ended or is only waiting, since it did not crash the worker."""
-        if key in self._on_probation or key == self._prime:
+        if key in self._on_probation or key == self._prime_suspect_key:
             self._on_probation.discard(key)
-            self._prime = None if key == self._prime else self._prime
+            self._prime_suspect_key = None if key == self._prime_suspect_key else self._prime_suspect_key
             self._on_slot()
 
     def _end_probation(self, key: int) -> None:
         if key in self._on_probation:
-            self._at_once *= 2
+            self._max_on_probation *= 2
             self.on_stopped(key)

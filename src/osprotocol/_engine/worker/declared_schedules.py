@@ -16,7 +16,7 @@ from functools import partial
 from osprotocol._engine.runs import schedules
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle.schedules import DECLARED, Schedule
-from osprotocol._runtime.versions import Definition, known_in
+from osprotocol._runtime.versions import Definition, imported_definitions_in
 from osprotocol._store.transaction import Transaction
 from osprotocol.engine import NewSchedule
 from osprotocol.protocol.run import no_options
@@ -30,9 +30,9 @@ class DeclaredSchedules:
 
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
-        self._applied: object = None
+        self._applied_inputs: object = None
         """The inputs of the last successful `update`, kept only to detect a change."""
-        self._reported: set[str] = set()
+        self._reported_shadowed: set[str] = set()
         """The workflows about which a warning was logged, because a schedule made by hand has their name."""
 
     async def update(self, definitions: Mapping[str, Definition], live_workers: Sequence[object]) -> bool:
@@ -46,18 +46,18 @@ class DeclaredSchedules:
             Whether a schedule was created or changed, so that its next tick needs a timer.
         """
         inputs = self._worker.key, live_workers, definitions
-        if not self._worker.stores_schedules or inputs == self._applied:
+        if not self._worker.stores_schedules or inputs == self._applied_inputs:
             return False
         has_stored, shadowed = await self._worker.writer.execute(partial(_reconcile, definitions=definitions))
-        self._applied = inputs
-        for name in sorted(shadowed - self._reported):
+        self._applied_inputs = inputs
+        for name in sorted(shadowed - self._reported_shadowed):
             _log.warning(
                 "the schedule= of workflow %r has no effect, because a schedule of that name was made by hand; "
                 "delete it with 'osp schedule delete %s', and restart a worker",
                 name,
                 name,
             )
-        self._reported = shadowed
+        self._reported_shadowed = shadowed
         return has_stored
 
 
@@ -74,7 +74,9 @@ def _reconcile(transaction: Transaction, definitions: Mapping[str, Definition]) 
         return False, set()
     transaction.lock(*(f"schedule {name}" for name in sorted(names)))
     transaction.prefetch("find_schedule", ((name,) for name in names))
-    workers = [(status == "alive", known_in(accepts)) for status, accepts in transaction.rows("code_of_workers")]
+    workers = [
+        (status == "alive", imported_definitions_in(accepts)) for status, accepts in transaction.rows("code_of_workers")
+    ]
     has_stored, shadowed = False, set()
     for name in sorted(names):
         stored = next(map(Schedule._make, transaction.rows("find_schedule", name)), None)
@@ -83,7 +85,7 @@ def _reconcile(transaction: Transaction, definitions: Mapping[str, Definition]) 
             if stored is not None and stored.set_by != DECLARED:
                 shadowed |= set() if rule is None else {name}
             elif rule is not None and tuple(rule) == newest_rule:
-                has_stored |= _put(transaction, name, rule, stored)
+                has_stored |= _store_if_changed(transaction, name, rule, stored)
             elif rule is None and newest_rule is None and stored is not None:
                 schedules.change(transaction, name, "delete", DECLARED, None)
     return has_stored, shadowed
@@ -104,7 +106,7 @@ def _newest_rule(workers: list[tuple[bool, dict[str, Definition]]], workflow: st
     return next((rule for (_, rule), is_alive in reversed(is_alive_by_version.items()) if is_alive), None)
 
 
-def _put(transaction: Transaction, name: str, rule: Sequence[str], stored: Schedule | None) -> bool:
+def _store_if_changed(transaction: Transaction, name: str, rule: Sequence[str], stored: Schedule | None) -> bool:
     """Store a schedule unless it has this rule and zone already, and return whether it was stored."""
     text, zone = rule
     if stored is not None and (stored.rule, stored.zone) == (text, zone):

@@ -18,7 +18,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from osprotocol._engine.runs import admission, overflow
-from osprotocol._engine.runs.admission import SETTING, Deployed
+from osprotocol._engine.runs.admission import LIMIT_SETTING_PREFIX, DeployedLimit
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import Quota, parse_policy
 from osprotocol._lifecycle.state import OWN_LIMIT
@@ -30,7 +30,7 @@ from osprotocol.errors import CorruptDatabaseError, RunNotFoundError
 from osprotocol.protocol.limit import Limit
 from osprotocol.workflow import Workflow, known_workflows
 
-_AT_ONCE = 250
+_BATCH_SIZE = 250
 
 
 class _WorkerLimits(NamedTuple):
@@ -41,12 +41,12 @@ class _WorkerLimits(NamedTuple):
     limit_by_workflow: dict[str, Any]
 
 
-def declared(workflow: Workflow[..., Any]) -> Deployed:
-    """Return the limit that a workflow declares in this process; an empty `Deployed` if it declares none."""
+def declared_limit(workflow: Workflow[..., Any]) -> DeployedLimit:
+    """Return the limit that a workflow declares in this process; an empty `DeployedLimit` if it declares none."""
     limit = workflow.options.limit
     if limit is None:
-        return Deployed()
-    return Deployed(admission.source_of(workflow, limit), Quota(limit.runs, limit.starts, limit.per_ms))
+        return DeployedLimit()
+    return DeployedLimit(admission.limit_source_of(workflow, limit), Quota(limit.runs, limit.starts, limit.per_ms))
 
 
 class DeployedLimits:
@@ -56,7 +56,7 @@ class DeployedLimits:
         self._writer = writer
         self._published: dict[str, Limit] = {}
         """The limits that this worker last published, by workflow."""
-        self._applied: object = None
+        self._applied_inputs: object = None
         """The inputs of the last successful `update`, kept only to detect a change; None forces the next update."""
 
     def is_outdated(self, workflow: str) -> bool:
@@ -69,7 +69,7 @@ class DeployedLimits:
 
         Existing runs are not moved until the next `update`.
         """
-        self._published, self._applied = _own_limits(), None
+        self._published, self._applied_inputs = _own_limits(), None
         self._writer.put(FunctionOperation(partial(_publish, worker_key=worker_key, workflows=dict(known_workflows()))))
 
     async def update(self, worker_key: int, live_workers: Sequence[object]) -> None:
@@ -80,11 +80,11 @@ class DeployedLimits:
         """
         workflows, self._published = dict(known_workflows()), _own_limits()
         inputs = worker_key, live_workers, self._published
-        if inputs != self._applied:
+        if inputs != self._applied_inputs:
             changed = await self._writer.execute(partial(_publish, worker_key=worker_key, workflows=workflows))
             if changed:
                 await self._apply({name: workflows[name] for name in changed})
-            self._applied = inputs
+            self._applied_inputs = inputs
 
     async def _apply(self, workflows: Mapping[str, Workflow[..., Any]]) -> None:
         """Move existing runs to their new queues, and then admit the runs for which the new limits have room.
@@ -95,12 +95,12 @@ class DeployedLimits:
         for has_begun in (True, False):
             key: int | None = 0
             while key is not None:
-                move_batch = partial(_move_some, workflows=workflows, has_begun=has_begun, after=key)
+                move_batch = partial(_move_batch, workflows=workflows, has_begun=has_begun, after=key)
                 key = await self._writer.execute(move_batch)
         for workflow in workflows.values():
             queue: str | None = ""
             while queue is not None:
-                queue = await self._writer.execute(partial(_fill_some, workflow=workflow, after=queue))
+                queue = await self._writer.execute(partial(_admit_batch, workflow=workflow, after=queue))
 
 
 def _own_limits() -> dict[str, Limit]:
@@ -118,28 +118,32 @@ def _publish(transaction: Transaction, worker_key: int, workflows: Mapping[str, 
         The names of the workflows whose runs this worker must now bring up to date.
     """
     own_limits = {
-        name: declared(workflow) for name, workflow in workflows.items() if workflow.options.limit is not None
+        name: declared_limit(workflow) for name, workflow in workflows.items() if workflow.options.limit is not None
     }
     transaction.lock("deployed limits")
     transaction.execute("put_worker_limits", worker_key, encode(own_limits))
-    settings = {name.removeprefix(SETTING): value for name, value in transaction.rows("deployed_limits")}
+    settings = {name.removeprefix(LIMIT_SETTING_PREFIX): value for name, value in transaction.rows("deployed_limits")}
     limited_without_setting = [name for (name,) in transaction.rows("workflows_in_line") if name not in settings]
     changed = [
         name
         for name in dict.fromkeys((*own_limits, *settings, *limited_without_setting))
-        if name in workflows and settings.get(name) != _setting(declared(workflows[name]), is_applied=True)
+        if name in workflows and settings.get(name) != _encode_setting(declared_limit(workflows[name]), is_applied=True)
     ]
     workers = [
         _WorkerLimits(status, decode_or(code, dict, {}), decode_or(limits, dict, {}))
         for status, code, limits in (transaction.rows("limits_of_workers") if changed else ())
     ]
-    to_deploy = [name for name in changed if _newest(workers, name) == encode(own_limits.get(name))]
+    to_deploy = [name for name in changed if _newest_limit(workers, name) == encode(own_limits.get(name))]
     for name in to_deploy:
-        transaction.execute("put_setting", SETTING + name, _setting(declared(workflows[name]), is_applied=False))
+        transaction.execute(
+            "put_setting",
+            LIMIT_SETTING_PREFIX + name,
+            _encode_setting(declared_limit(workflows[name]), is_applied=False),
+        )
     return to_deploy
 
 
-def _setting(limit: Deployed, *, is_applied: bool) -> str:
+def _encode_setting(limit: DeployedLimit, *, is_applied: bool) -> str:
     """Return the JSON of the setting that stores a deployed limit.
 
     `is_applied` becomes True once all existing runs are up to date. Until then, each worker that joins with this limit
@@ -148,7 +152,7 @@ def _setting(limit: Deployed, *, is_applied: bool) -> str:
     return encode({"source": limit.source, "quota": list(limit.quota), "applied": is_applied})
 
 
-def _newest(workers: list[_WorkerLimits], workflow: str) -> str | None:
+def _newest_limit(workers: list[_WorkerLimits], workflow: str) -> str | None:
     """Return the JSON of the limit in a workflow's newest live code; None if no live worker has the workflow.
 
     `workers` must be in the order of joining. Code without a limit yields the JSON ``null``.
@@ -164,10 +168,10 @@ def _newest(workers: list[_WorkerLimits], workflow: str) -> str | None:
 
 def _is_deployed(transaction: Transaction, workflow: Workflow[..., Any]) -> bool:
     """Return whether the limit that a workflow declares in this process is the deployed one."""
-    return admission.deployed_limit(admission.rows_in(transaction), workflow.name) == declared(workflow)
+    return admission.deployed_limit(admission.rows_in(transaction), workflow.name) == declared_limit(workflow)
 
 
-def _move_some(
+def _move_batch(
     transaction: Transaction, workflows: Mapping[str, Workflow[..., Any]], has_begun: bool, after: int
 ) -> int | None:
     """Move a batch of unfinished runs to the queues of their workflow's deployed limit.
@@ -181,9 +185,11 @@ def _move_some(
     Returns:
         The value of `after` for the next batch; None after the last batch.
     """
-    rows = transaction.rows("limits_of_unfinished", after, int(has_begun), _AT_ONCE)
+    rows = transaction.rows("limits_of_unfinished", after, int(has_begun), _BATCH_SIZE)
     names = workflows.keys() & {name for _, name, *_ in rows}
-    limit_by_name = {name: declared(workflows[name]) for name in names if _is_deployed(transaction, workflows[name])}
+    limit_by_name = {
+        name: declared_limit(workflows[name]) for name in names if _is_deployed(transaction, workflows[name])
+    }
     for key, name, source, policy in rows:
         limit = limit_by_name.get(name)
         if limit is None or source == OWN_LIMIT:
@@ -191,7 +197,7 @@ def _move_some(
         needs_quota = has_begun and _gains_or_loses_slot(policy, limit.quota)
         if source != limit.source or needs_quota:
             _move(transaction, workflows[name], key, for_quota=needs_quota)
-    return max(key for key, *_ in rows) if len(rows) == _AT_ONCE else None
+    return max(key for key, *_ in rows) if len(rows) == _BATCH_SIZE else None
 
 
 def _gains_or_loses_slot(policy: str, deployed: Quota) -> bool:
@@ -206,7 +212,7 @@ def _gains_or_loses_slot(policy: str, deployed: Quota) -> bool:
         return True  # `_move` reports the damage, and the other runs continue.
 
 
-def _fill_some(transaction: Transaction, workflow: Workflow[..., Any], after: str) -> str | None:
+def _admit_batch(transaction: Transaction, workflow: Workflow[..., Any], after: str) -> str | None:
     """Make this commit admit runs from a batch of a workflow's queues. The last batch marks the limit as applied.
 
     Returns:
@@ -215,15 +221,17 @@ def _fill_some(transaction: Transaction, workflow: Workflow[..., Any], after: st
     transaction.lock("deployed limits")
     if not _is_deployed(transaction, workflow):
         return None
-    queues = [queue for (queue,) in transaction.rows("lines_of_workflow", after, workflow.name, _AT_ONCE)]
+    queues = [queue for (queue,) in transaction.rows("lines_of_workflow", after, workflow.name, _BATCH_SIZE)]
     transaction.changed_queues.update(dict.fromkeys(queues, True))
-    if len(queues) == _AT_ONCE:
+    if len(queues) == _BATCH_SIZE:
         return str(queues[-1])
-    transaction.execute("put_setting", SETTING + workflow.name, _setting(declared(workflow), is_applied=True))
+    transaction.execute(
+        "put_setting", LIMIT_SETTING_PREFIX + workflow.name, _encode_setting(declared_limit(workflow), is_applied=True)
+    )
     return None
 
 
-def requeue(transaction: Transaction, workflow: Workflow[..., Any], key: int) -> bool:
+def requeue_if_outdated(transaction: Transaction, workflow: Workflow[..., Any], key: int) -> bool:
     """Queue a run again before it begins, if it was admitted under another limit than the deployed one.
 
     `Claimer` calls this before each claim. Old code may have started the run, or it may be the retry of an old run.
@@ -235,8 +243,8 @@ def requeue(transaction: Transaction, workflow: Workflow[..., Any], key: int) ->
     state = transaction.state(key)
     if state.attempt or (state.line is None and workflow.options.limit is None):
         return False
-    admitted_under = Deployed(state.limit_source, parse_policy(state.policy).quota)
-    if state.limit_source == OWN_LIMIT or admitted_under == declared(workflow):
+    admitted_under = DeployedLimit(state.limit_source, parse_policy(state.policy).quota)
+    if state.limit_source == OWN_LIMIT or admitted_under == declared_limit(workflow):
         return False
     if _is_deployed(transaction, workflow):
         _move(transaction, workflow, key, for_quota=True)
@@ -251,7 +259,7 @@ def _move(transaction: Transaction, workflow: Workflow[..., Any], key: int, *, f
     is left alone, unless `for_quota` is set and its quota is outdated.
     """
     with transaction.isolated(f"a run of workflow {workflow.name} keeps its old limit"):
-        state, limit, deployed = transaction.state(key), workflow.options.limit, declared(workflow)
+        state, limit, deployed = transaction.state(key), workflow.options.limit, declared_limit(workflow)
         queue = None if limit is None else admission.queue_of(workflow, _input_for_key(transaction, key, limit), limit)
         # Earlier releases stored no source. Such a run is taken to have its own limit if it is in another queue than
         # the workflow's. The exception is a name with the same characters in another order, which comes from a key with
@@ -273,7 +281,11 @@ def _input_for_key(transaction: Transaction, key: int, limit: Limit) -> bytes:
         return b"null"
     # A run that this transaction starts is not stored yet, so its input comes from its first event.
     start_event = next(
-        (dirty_run.events[0] for dirty_run in transaction.altered if dirty_run.is_new and dirty_run.state.key == key),
+        (
+            dirty_run.events[0]
+            for dirty_run in transaction.dirty_runs
+            if dirty_run.is_new and dirty_run.state.key == key
+        ),
         None,
     )
     rows = admission.rows_in(transaction)

@@ -19,7 +19,7 @@ from osprotocol.workflow import Workflow
 _log = logging.getLogger("osprotocol")
 
 
-class EarlierRuns:
+class EarlierRunsWarning:
     """Logs one warning when the worker continues an earlier run other than the script's own.
 
     It observes the claims, by wrapping `Worker.make_attempt`. A list of unfinished runs would miss those that end at
@@ -28,14 +28,14 @@ class EarlierRuns:
 
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
-        self._since = worker.clock.now()
+        self._started_at = worker.clock.now()
         self._own_id: str | None = None
         self._workflow_by_run: dict[str, str] = {}
         """The workflow of each earlier top-level run that has continued, by run id."""
         self._make_attempt = worker.make_attempt
         worker.make_attempt = self._on_claim
 
-    def set_own(self, run_id: str) -> None:
+    def set_own_run(self, run_id: str) -> None:
         """Name the script's own run, which causes no warning. With an idempotency key, it may be an earlier run."""
         self._own_id = run_id
         self._warn()
@@ -43,7 +43,7 @@ class EarlierRuns:
     def _on_claim(self, worker: Worker, workflow: Workflow[..., Any], state: RunState, history: History) -> Attempt:
         """Create an attempt, and note the top-level run above it if its run began before this script."""
         has_begun = state.epoch > 1 or state.parent is not None
-        if has_begun and state.created_at < self._since:
+        if has_begun and state.created_at < self._started_at:
             with worker.errors.guard("cannot tell which earlier run continues"):
                 root = [state, *ancestors(state, worker.store.loop_reader.load)][-1]
                 self._workflow_by_run[root.id] = root.workflow

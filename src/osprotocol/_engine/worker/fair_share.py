@@ -17,13 +17,13 @@ from collections.abc import Callable, Collection, Iterable
 from math import inf
 
 from osprotocol._foundation.clock import loop_s
-from osprotocol._runtime.versions import Peer, definitions_in, known_in, queues_in
+from osprotocol._runtime.versions import Peer, definitions_in, imported_definitions_in, queues_in
 from osprotocol.workflow import known_workflows
 
 _PAUSE_S = 0.25
 """The length of the first pause, in which the other workers can claim their share. Runs that become ready within this
 time count as one batch."""
-_LONGEST_PAUSE_S = 1.0
+_MAX_PAUSE_S = 1.0
 
 
 class FairShare:
@@ -43,12 +43,12 @@ class FairShare:
         self.costs: dict[str, int] = {}
         # `_granted` is the total credit of the current batch, which the end of a pause grants once more.
         self._credit = self._granted = 0.0
-        self._paid: dict[int, int] = {}
+        self._paid_by_run: dict[int, int] = {}
         """The cost to refund for each claimed run, by run key."""
-        self._began_s = -inf
+        self._batch_began_s = -inf
         """The loop time at which the current batch began."""
         self._pause_s = _PAUSE_S
-        self._pause: asyncio.TimerHandle | None = None
+        self._pause_timer: asyncio.TimerHandle | None = None
         """The timer that ends the pause; None if there is no pause."""
 
     def set_peers(self, peers: Iterable[Peer], selected: Collection[str] | None, queues: Collection[str] = ()) -> None:
@@ -60,14 +60,14 @@ class FairShare:
             if selected is not None and not names.isdisjoint(selected):
                 names |= definitions.keys() - selected
             # A peer competes for a shared queue only if it has at least one of this process's workflows.
-            if not known_in(peer.accepts).keys().isdisjoint(known_workflows().copy()):
+            if not imported_definitions_in(peer.accepts).keys().isdisjoint(known_workflows().copy()):
                 names |= queues_in(peer.queues, peer.accepts).intersection(queues)
             peer_count_by_name.update(names)
         self.costs = {name: count + 1 for name, count in peer_count_by_name.items()}
 
     def take_backlog(self) -> None:
         """Grant unlimited credit for the runs that were ready before this worker joined, since others left them."""
-        self._credit, self._began_s = inf, -inf
+        self._credit, self._batch_began_s = inf, -inf
 
     def credit(self, *, is_drained: bool = False) -> float:
         """Return the credit. It has lapsed if its batch is over and the caller says that no ready run is left."""
@@ -75,7 +75,7 @@ class FairShare:
 
     @property
     def _is_batch_over(self) -> bool:
-        return self._pause is None and loop_s(self._loop) - self._began_s >= _PAUSE_S
+        return self._pause_timer is None and loop_s(self._loop) - self._batch_began_s >= _PAUSE_S
 
     def grant(self, runs: int, *, is_drained: bool) -> None:
         """Grant one credit for each run that has become ready.
@@ -84,42 +84,42 @@ class FairShare:
         """
         if is_drained and self._is_batch_over:
             self._credit = self._granted = 0
-            self._began_s, self._pause_s = loop_s(self._loop), _PAUSE_S
-            self._paid.clear()
+            self._batch_began_s, self._pause_s = loop_s(self._loop), _PAUSE_S
+            self._paid_by_run.clear()
         self._credit += runs
         self._granted += runs
 
     def pay(self, key: int, lane: str) -> None:
         """Charge the cost of a claimed run. `lane` is its key in `costs`: its chosen queue, or else its workflow."""
         if cost := self.costs.get(lane):
-            self._paid[key] = cost
+            self._paid_by_run[key] = cost
             self._credit -= cost
 
     def refund(self, key: int) -> bool:
         """Refund the cost of a run that has ended or only waits. Return whether the worker should search again."""
-        cost = self._paid.pop(key, 0)
+        cost = self._paid_by_run.pop(key, 0)
         self._credit += cost
-        return cost > 0 and self._pause is not None
+        return cost > 0 and self._pause_timer is not None
 
     @property
     def is_waiting(self) -> bool:
         """Whether runs were left to other workers, and may still be ready."""
-        return self._pause is not None
+        return self._pause_timer is not None
 
     def wait(self, lag_s: float) -> None:
         """Start the pause after leaving runs to other workers, which may need `lag_s` to notice them."""
-        if self._pause is None:
-            self._pause = self._loop.call_later(self._pause_s + 2 * lag_s, self._double)
+        if self._pause_timer is None:
+            self._pause_timer = self._loop.call_later(self._pause_s + 2 * lag_s, self._double_credit)
 
     def stop_waiting(self) -> None:
         """Cancel the pause, because no run is left."""
-        if self._pause is not None:
-            self._pause.cancel()
-            self._pause = None
+        if self._pause_timer is not None:
+            self._pause_timer.cancel()
+            self._pause_timer = None
 
-    def _double(self) -> None:
+    def _double_credit(self) -> None:
         """End the pause, grant the batch's credit once more, and double the next grant and the next pause."""
-        self._pause, self._pause_s = None, min(2 * self._pause_s, _LONGEST_PAUSE_S)
+        self._pause_timer, self._pause_s = None, min(2 * self._pause_s, _MAX_PAUSE_S)
         self._credit = max(self._credit + self._granted, 1)
         self._granted = max(2 * self._granted, *self.costs.values(), 1)
         self._on_credit()

@@ -10,31 +10,31 @@ import gc
 
 _MANY_CLAIMS = 16
 """A commit that claims at least this many runs indicates a backlog."""
-_THRESHOLD = 20_000
+_BACKLOG_THRESHOLD = 20_000
 
 
-class GarbageCollections:
+class GcThresholdTuner:
     """Raises the threshold of the youngest generation while commits claim many runs.
 
     The first commit that claims fewer restores the threshold, because slow steps may leave large cycles behind.
     """
 
     def __init__(self) -> None:
-        self._usual = 0
+        self._original_threshold = 0
         """The threshold to restore; 0 while the threshold is not raised."""
 
     def on_commit(self, claimed_count: int) -> None:
         """Adapt the threshold to the number of runs that a commit has claimed."""
-        if claimed_count >= _MANY_CLAIMS and not self._usual:
-            self._usual = gc.get_threshold()[0]
-            gc.set_threshold(self._raised)
-        elif claimed_count < _MANY_CLAIMS and self._usual:
+        if claimed_count >= _MANY_CLAIMS and not self._original_threshold:
+            self._original_threshold = gc.get_threshold()[0]
+            gc.set_threshold(self._raised_threshold)
+        elif claimed_count < _MANY_CLAIMS and self._original_threshold:
             # Otherwise the user's code has set its own threshold, which must stay.
-            if gc.get_threshold()[0] == self._raised:
-                gc.set_threshold(self._usual)
-            self._usual = 0
+            if gc.get_threshold()[0] == self._raised_threshold:
+                gc.set_threshold(self._original_threshold)
+            self._original_threshold = 0
 
     @property
-    def _raised(self) -> int:
+    def _raised_threshold(self) -> int:
         """The threshold during a backlog. It stays 0 if the program has disabled collections with that value."""
-        return max(self._usual, _THRESHOLD) if self._usual else 0
+        return max(self._original_threshold, _BACKLOG_THRESHOLD) if self._original_threshold else 0

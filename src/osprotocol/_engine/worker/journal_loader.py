@@ -17,9 +17,9 @@ from osprotocol._store.reader import Reader
 from osprotocol._store.rows import checksum, event_of_row
 from osprotocol.errors import CorruptDatabaseError, StoreError
 
-_PAGE = 200
+_PAGE_SIZE = 200
 """How many events are processed before the event loop gets a turn."""
-_REMOTE_ROWS = 10_000
+_REMOTE_ROWS_PER_QUERY = 10_000
 """How many rows one query reads from a database server, where each query is a round trip that a thread waits for."""
 
 
@@ -47,7 +47,7 @@ async def catch_up(
             missed = await _read_missed(attempt, claimed)
         else:
             reader = attempt.journal.new_reader()
-            async for page in pages_of(attempt.worker, claimed, claimed.chapter):
+            async for page in read_pages(attempt.worker, claimed, claimed.chapter):
                 if attempt.claim.is_over:
                     break
                 attempt.journal.load(reader, page)
@@ -59,7 +59,7 @@ async def catch_up(
         elif not attempt.claim.is_over:
             on_damaged(claimed, str(error))
             attempt.eviction.fence()
-    missed += [event for event in attempt.journal.unread if event.number > claimed.event]
+    missed += [event for event in attempt.journal.unread_events if event.number > claimed.event]
     return missed
 
 
@@ -69,9 +69,9 @@ async def _read_missed(attempt: Attempt, claimed: RunState) -> list[Event]:
     That last event is read again too. If the stored one differs, the attempt is discarded and the run is released for a
     replay.
     """
-    last = attempt.journal.last
+    last = attempt.journal.last_event
     assert last is not None, "only such attempts are kept"
-    events = [event async for page in pages_of(attempt.worker, claimed, last.number) for event in page]
+    events = [event async for page in read_pages(attempt.worker, claimed, last.number) for event in page]
     # The database has lost commits that the attempt has seen.
     if not events or (events[0].at, events[0].type) != (last.at, last.type):
         attempt.claim.release()
@@ -79,7 +79,7 @@ async def _read_missed(attempt: Attempt, claimed: RunState) -> list[Event]:
     return events[1:]
 
 
-async def pages_of(host: Host, run: RunState, first: int) -> AsyncIterator[list[Event]]:
+async def read_pages(host: Host, run: RunState, first: int) -> AsyncIterator[list[Event]]:
     """Yield pages of a run's events, from number `first` up to the last event of the given state.
 
     Raises:
@@ -87,23 +87,26 @@ async def pages_of(host: Host, run: RunState, first: int) -> AsyncIterator[list[
         StoreError: the read failed.
     """
     while first <= run.event:
-        limit = min(run.event - first + 1, _PAGE if host.store.is_local else _REMOTE_ROWS)
-        rows = await host.readers.read_small(partial(_rows, run.key, first, limit), ())
+        limit = min(run.event - first + 1, _PAGE_SIZE if host.store.is_local else _REMOTE_ROWS_PER_QUERY)
+        rows = await host.readers.read_small(partial(_read_rows, run.key, first, limit), ())
         if not rows:
             raise CorruptDatabaseError(f"journal of run {run.key}", f"records after number {first - 1} are missing")
-        for start in range(0, len(rows), _PAGE):
-            page = [_checked(run.key, number, row) for number, row in enumerate(rows[start : start + _PAGE], first)]
+        for start in range(0, len(rows), _PAGE_SIZE):
+            page = [
+                _verified_event(run.key, number, row)
+                for number, row in enumerate(rows[start : start + _PAGE_SIZE], first)
+            ]
             first += len(page)
             yield page
             if first <= run.event:
                 await asyncio.sleep(0)
 
 
-def _rows(key: int, first: int, limit: int, reader: Reader) -> list[tuple[Any, ...]]:
+def _read_rows(key: int, first: int, limit: int, reader: Reader) -> list[tuple[Any, ...]]:
     return reader.rows("events_of_run", (key, first - 1, limit))
 
 
-def _checked(key: int, number: int, row: tuple[Any, ...]) -> Event:
+def _verified_event(key: int, number: int, row: tuple[Any, ...]) -> Event:
     """Return the event in a row, after verifying its checksum and that it has the expected number."""
     _id, _run, *columns, stored_checksum = row
     event = event_of_row(columns)

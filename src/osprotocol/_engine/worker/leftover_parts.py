@@ -46,5 +46,5 @@ class LeftoverParts:
             last_seen = self._last_seen_by_run.get(leftover.run, 0)
             if leftover.first <= last_seen:
                 deletions.append(Deletion(leftover.run, None, last_seen))
-        expired_parts.delete(transaction, deletions)
+        expired_parts.delete_parts(transaction, deletions)
         return {leftover.run: leftover.last for leftover in leftovers}

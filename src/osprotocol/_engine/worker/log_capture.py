@@ -52,17 +52,17 @@ def run_of(record: logging.LogRecord) -> str | None:
     return alert_run_id or (None if attempt is None else attempt.claim.id)
 
 
-def _run_here() -> RunState | None:
+def _current_run() -> RunState | None:
     """Return the run whose callback or code is executing in this context, or None."""
     attempt = executing_attempt.get()
     return run_of_callback.get() or (None if attempt is None else attempt.claim.state)
 
 
-def _capturing(original: Callable[..., Any]) -> Callable[..., Any]:
+def _wrap_filter(original: Callable[..., Any]) -> Callable[..., Any]:
     """Return the wrapper of `Logger.filter`. When the wrapper returns a false value, `logging` calls no handlers."""
 
     def filter(self: logging.Logger, record: logging.LogRecord) -> Any:
-        state = _run_here()
+        state = _current_run()
         # An alert is emitted in the context of whichever run caused the commit, and need not be about that run.
         if state is None or hasattr(record, "is_alert"):
             return original(self, record)
@@ -75,7 +75,7 @@ def _capturing(original: Callable[..., Any]) -> Callable[..., Any]:
             return False
         # The engine's own work inherits the context variables of whichever run scheduled it. So a record of the engine
         # is attributed to a run only if one of that run's branches is executing.
-        if not is_engine_record or (attempt is not None and attempt.scheduler.branch_here() is not None):
+        if not is_engine_record or (attempt is not None and attempt.scheduler.current_branch() is not None):
             name = step.name if isinstance(step, RunningStep) else None
             for field, value in (("run_id", state.id), ("workflow", state.workflow), ("step", name)):
                 vars(record).setdefault(field, value)
@@ -96,7 +96,7 @@ def _capture(logger: logging.Logger, record: logging.LogRecord) -> bool:
     The handlers' filters may mask secrets in the record, so they have to run before it is stored. If there are any such
     filters, this function calls the handlers itself.
     """
-    loggers = own_logging.loggers_reached(logger)
+    loggers = own_logging.propagation_chain(logger)
     handlers = [
         handler for reached_logger in loggers for handler in reached_logger.handlers if record.levelno >= handler.level
     ]
@@ -109,16 +109,16 @@ def _capture(logger: logging.Logger, record: logging.LogRecord) -> bool:
         logger.callHandlers(record)
     # A record that does not propagate to the root logger is not stored.
     if loggers[-1] is logging.root:
-        _store(record)
+        _add_to_run_log(record)
     return not is_handled
 
 
-def _store(record: logging.LogRecord) -> None:
+def _add_to_run_log(record: logging.LogRecord) -> None:
     """Add a record to the log of the executing run, unless its level is too low or the code is being replayed."""
     attempt, running_code = executing_attempt.get(), running.get()
     if attempt is None or attempt.claim.is_over or record.levelno < _level_by_worker.get(attempt.worker, sys.maxsize):
         return
-    if not isinstance(running_code, CurrentStep) and not attempt.journal.is_new(attempt.scheduler.branch_here()):
+    if not isinstance(running_code, CurrentStep) and not attempt.journal.is_new(attempt.scheduler.current_branch()):
         return
     try:
         message = record.getMessage()
@@ -133,7 +133,7 @@ def _store(record: logging.LogRecord) -> None:
     attempt.claim.log(record.levelname.lower(), message, step, {"logger": record.name})
 
 
-def _wrap_while_needed(name: str, wrap: Callable[..., object], *args: object) -> None:
+def _update_wrapper(name: str, wrap: Callable[..., object], *args: object) -> None:
     """Wrap a method of `Logger` if any worker is open, and restore the original if none is."""
     method = getattr(logging.Logger, name)
     if _level_by_worker and name not in _wrapped:
@@ -149,8 +149,8 @@ def install(worker: Host, level: int) -> Callable[[], None]:
 
     def apply() -> None:
         own_logging.lowest_level = min(_level_by_worker.values(), default=sys.maxsize)
-        _wrap_while_needed("filter", _capturing)
-        _wrap_while_needed("isEnabledFor", own_logging.enabling, _run_here)
+        _update_wrapper("filter", _wrap_filter)
+        _update_wrapper("isEnabledFor", own_logging.wrap_is_enabled_for, _current_run)
 
     def remove() -> None:
         with _lock:

@@ -26,7 +26,7 @@ from osprotocol.errors import EngineClosedError
 
 _FLUSH_EVERY_S = 0.02
 _LINES_PER_COMMIT = 2_000
-_RUNS_COUNTED = 10_000
+_MAX_REMEMBERED = 10_000
 """How many log sizes, and how many warnings, are remembered. Beyond that, the oldest entry is dropped."""
 
 
@@ -52,17 +52,17 @@ class RunLogs:
         self._writer = writer
         self._clock = clock
         self._on_stored = on_stored
-        self._waiting: list[LogRow] = []
-        self._written: dict[int, _LogSize] = {}
+        self._buffered_rows: list[LogRow] = []
+        self._size_by_run: dict[int, _LogSize] = {}
         """The size of each run's log, including buffered lines, by run key."""
         self._warned: dict[tuple[str, str], None] = {}
         """The run id and message of each recent `warn_once`. The dict serves as an ordered set."""
-        self._scheduled = False
+        self._is_flush_scheduled = False
 
     @property
     def is_idle(self) -> bool:
         """Whether no line is waiting to be stored."""
-        return not self._waiting
+        return not self._buffered_rows
 
     def add(
         self,
@@ -81,9 +81,9 @@ class RunLogs:
         even a full log says why the run failed.
         """
         run_key, run_id, attempt = claim.key, claim.id, claim.state.attempt
-        if run_key not in self._written:
-            self._count(run_key)
-        lines, size = self._written.get(run_key, _EMPTY)
+        if run_key not in self._size_by_run:
+            self._start_counting(run_key)
+        lines, size = self._size_by_run.get(run_key, _EMPTY)
         if lines > limits.LOG_LINES_PER_RUN and not always:
             return
         reached_limit = None
@@ -98,13 +98,15 @@ class RunLogs:
             message = f"the log of run {run_id} is full ({reached_limit}); further lines are dropped"
         data = message.encode("utf-8", "replace")[: limits.LOG_LINE_BYTES]
         # The cut may have split a character, and PostgreSQL cannot store NUL in text.
-        text, fields_json = data.decode("utf-8", "ignore").replace("\x00", "␀"), _fields_text(fields)
-        if run_key in self._written and not always:
-            self._written[run_key] = _LogSize(lines + 1, size + len(data) + len(fields_json or ""))
+        text, fields_json = data.decode("utf-8", "ignore").replace("\x00", "␀"), _encode_fields(fields)
+        if run_key in self._size_by_run and not always:
+            self._size_by_run[run_key] = _LogSize(lines + 1, size + len(data) + len(fields_json or ""))
         name, position = step or (None, None)
-        self._waiting.append(LogRow(run_key, self._clock.now(), level, text, attempt, name, fields_json, position))
-        if not self._scheduled:
-            self._scheduled = True
+        self._buffered_rows.append(
+            LogRow(run_key, self._clock.now(), level, text, attempt, name, fields_json, position)
+        )
+        if not self._is_flush_scheduled:
+            self._is_flush_scheduled = True
             asyncio.get_running_loop().call_later(_FLUSH_EVERY_S, self.flush)
 
     def warn_once(self, claim: Claim, message: str) -> None:
@@ -113,20 +115,20 @@ class RunLogs:
         if (run_id, message) in self._warned:
             return
         self._warned[run_id, message] = None
-        if len(self._warned) > _RUNS_COUNTED:
+        if len(self._warned) > _MAX_REMEMBERED:
             self._warned.pop(next(iter(self._warned)))
         self._put([LogRow(run_key, self._clock.now(), "warning", message, attempt)], only_new=True)
 
     def is_half_full(self, run_key: int) -> bool:
         """Return whether a run's log, as counted in this process, is over half of its limit."""
-        lines, size = self._written.get(run_key, _EMPTY)
+        lines, size = self._size_by_run.get(run_key, _EMPTY)
         return lines > limits.LOG_LINES_PER_RUN // 2 or size > limits.LOG_BYTES_PER_RUN // 2
 
     def recount(self, run_key: int) -> None:
         """Forget the size of a run's log because lines were deleted. The next line causes a new count."""
-        self._written.pop(run_key, None)
+        self._size_by_run.pop(run_key, None)
 
-    def _count(self, run_key: int) -> None:
+    def _start_counting(self, run_key: int) -> None:
         """Begin counting a run's log at zero, and add its stored size once a background read has finished.
 
         If the read fails, the next line tries again.
@@ -138,21 +140,21 @@ class RunLogs:
 
         def add_stored(stored: _LogSize | None, error: BaseException | None) -> None:
             if stored is None:
-                self._written.pop(run_key, None)
-            elif run_key in self._written:
-                counted = self._written[run_key]
-                self._written[run_key] = _LogSize(counted.lines + stored.lines, counted.size + stored.size)
+                self._size_by_run.pop(run_key, None)
+            elif run_key in self._size_by_run:
+                counted = self._size_by_run[run_key]
+                self._size_by_run[run_key] = _LogSize(counted.lines + stored.lines, counted.size + stored.size)
 
-        self._written[run_key] = _EMPTY
-        if len(self._written) > _RUNS_COUNTED:
-            self._written.pop(next(iter(self._written)))
+        self._size_by_run[run_key] = _EMPTY
+        if len(self._size_by_run) > _MAX_REMEMBERED:
+            self._size_by_run.pop(next(iter(self._size_by_run)))
         self._readers.read_later(read_stored, add_stored, needs=())
 
     def flush(self) -> None:
         """Queue the buffered lines for the writer."""
-        self._scheduled = False
-        while self._waiting:
-            rows, self._waiting = self._waiting[:_LINES_PER_COMMIT], self._waiting[_LINES_PER_COMMIT:]
+        self._is_flush_scheduled = False
+        while self._buffered_rows:
+            rows, self._buffered_rows = self._buffered_rows[:_LINES_PER_COMMIT], self._buffered_rows[_LINES_PER_COMMIT:]
             self._put(rows)
 
     def _put(self, rows: list[LogRow], *, only_new: bool = False) -> None:
@@ -172,7 +174,7 @@ class RunLogs:
             self._writer.put(FunctionOperation(write, written, is_pure=only_new))
 
 
-def _fields_text(fields: dict[str, Any]) -> str | None:
+def _encode_fields(fields: dict[str, Any]) -> str | None:
     """Return the JSON of a line's fields; None if there are none.
 
     A value that JSON cannot express is stored as its `repr`. Fields that are too large are replaced by a note.

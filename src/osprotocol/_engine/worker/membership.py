@@ -25,18 +25,18 @@ from osprotocol._engine.worker.deployed_limits import DeployedLimits
 from osprotocol._engine.worker.leftover_parts import LeftoverParts
 from osprotocol._engine.worker.starvation import StarvationDetector
 from osprotocol._engine.worker.versions import (
-    columns_for,
     own_definitions,
     publish_secrets,
-    reconsider,
+    resume_stopped_runs,
     wake_for_messages,
+    worker_columns,
 )
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._engine.workflow_cache import WorkflowCache
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.versions import Definition, Peer, known_in
+from osprotocol._runtime.versions import Definition, Peer, imported_definitions_in
 from osprotocol._store import expired_parts, restore
 from osprotocol._store.interface import Store
 from osprotocol._store.queries import scalar
@@ -50,9 +50,9 @@ from osprotocol.engine import acting
 from osprotocol.errors import AmbiguousRunIdError, WorkerNotFoundError
 
 _log = logging.getLogger("osprotocol")
-_TAKEOVER_S = 0.5
+_CHECK_INTERVAL_S = 0.5
 """The interval of the periodic check while there are other workers, and of the retries of a registration."""
-_ALONE_S = 1.0
+_ALONE_CHECK_INTERVAL_S = 1.0
 """The interval of the periodic check while this is the only worker."""
 _HEARTBEAT_US = 2 * US_PER_S
 """The interval of the heartbeats of a worker that has runs."""
@@ -76,13 +76,13 @@ class Membership:
         self._clock = worker.clock
         self._on_check = on_check
         self.worker_id: str | None = None
-        self._registered: int | None = None
+        self._registered_key: int | None = None
         """The worker key that is registered with `Liveness`, if any."""
-        self._handle: asyncio.TimerHandle | None = None
+        self._check_timer: asyncio.TimerHandle | None = None
         """The timer of the next periodic check."""
-        self._seen_at = 0
+        self._last_heartbeat_at = 0
         """When the last heartbeat was sent."""
-        self._abandoned = 0
+        self._reported_abandoned_threads = 0
         """The number of abandoned threads that the last heartbeat reported."""
         self._has_reported_use = False
         self._definitions: dict[str, Definition] = {}
@@ -90,9 +90,9 @@ class Membership:
         self._current_definitions = WorkflowCache(lambda _: own_definitions(worker))
         self._peer_facts: list[Any] = []
         """What `Claimer` depends on of each peer, as of the last change. It is kept only to detect the next change."""
-        self._namesakes: set[tuple[str, str]] = set()
-        """The pairs of workflow name and a peer's module about which `_warn_of_namesakes` has warned."""
-        self._living: list[Peer] = []
+        self._reported_name_clashes: set[tuple[str, str]] = set()
+        """The pairs of workflow name and a peer's module about which `_warn_of_name_clashes` has warned."""
+        self._live_workers: list[Peer] = []
         """The live workers, including this one, oldest first."""
         self._revision: int | None = None
         """The `Liveness.revision` at which the workers were last read; None makes the next check read them."""
@@ -101,24 +101,26 @@ class Membership:
         self._schedules = DeclaredSchedules(worker)
         self._starvation_detector = StarvationDetector(worker)
         self._leftover_parts = LeftoverParts(worker)
-        self._obeyed: str | None = None
+        self._applied_pauses_version: str | None = None
         """The `Pauses.version` that this worker has applied. It is published, so that whoever pauses can see the pause
         take effect."""
         self._stopped = False
-        self._celery: str | None = None
+        self._celery_description: str | None = None
         """The JSON description of the Celery worker in this process, if there is one."""
         self._is_celery_silent: Callable[[], bool] = lambda: False
-        worker.claimer.on_evicted = self._evicted
-        worker.claimer.on_pauses_changed = self._obey_pauses
+        worker.claimer.on_evicted = self._on_evicted
+        worker.claimer.on_pauses_changed = self._apply_pauses
 
     async def join(self) -> None:
         """Register this process as a new worker, release the runs of dead workers, and begin to claim runs."""
         worker_id = self.worker_id = self._worker.ids.run_id(self._clock.now())
         name = f"{socket.gethostname()}:{os.getpid()}"
         self._definitions = own_definitions(self._worker)
-        names, accepts = columns_for(self._definitions, self._worker.claimer.selected, pauses=self._obeyed)
-        now = self._seen_at = self._clock.now()
-        abandoned = self._abandoned = len(self._worker.threads.abandoned)
+        names, accepts = worker_columns(
+            self._definitions, self._worker.claimer.selected, pauses=self._applied_pauses_version
+        )
+        now = self._last_heartbeat_at = self._clock.now()
+        abandoned = self._reported_abandoned_threads = len(self._worker.threads.abandoned_step_by_future)
         capacity = self._report_capacity()
 
         def register(transaction: Transaction) -> int:
@@ -128,14 +130,14 @@ class Membership:
             transaction.execute("describe_worker", key, names, accepts)
             if self._worker.queues is not None:
                 transaction.execute("set_worker_queues", key, encode(sorted(self._worker.queues)))
-            if self._celery is not None:
-                transaction.execute("set_worker_celery", key, self._celery)
+            if self._celery_description is not None:
+                transaction.execute("set_worker_celery", key, self._celery_description)
             transaction.execute("touch_worker", key, now, abandoned, capacity)
             # The transaction may be repeated, and an earlier try may have registered another key.
             self._unregister()
             # This must precede the commit. Otherwise other workers could see the row and take this worker for dead.
             self._store.liveness.register(key)
-            self._registered = key
+            self._registered_key = key
             return key
 
         try:
@@ -144,24 +146,24 @@ class Membership:
             self._revision = None
             # After an eviction, the slots that steps still hold must move to the new row before those of the old row
             # are freed.
-            self._worker.step_limits.restate_slots(self._worker.key)
-            await self._reap_dead()
+            self._worker.step_limits.resync_slots(self._worker.key)
+            await self._refresh_workers()
             # In a restored backup, the unfinished runs must be held before any is claimed.
-            if await _query(self._store, self._writer, "find_setting", restore.MARK):
+            if await _query(self._store, self._writer, "find_setting", restore.BACKUP_SETTING):
                 while await self._writer.execute(restore.hold_unfinished_runs):
                     pass
         except BaseException:
             self._unregister()  # Another try registers a new worker.
             raise
         publish_secrets(self._worker)
-        self._worker.accepts = True
+        self._worker.accepts_runs = True
         self._worker.parent_clocks.correct_all()
         self._worker.claimer.on_joined()
         self._worker.on_joined()
-        reconsider(self._worker)
+        resume_stopped_runs(self._worker)
         wake_for_messages(self._worker)
-        self._worker.step_limits.review()
-        self._writer.put_quietly(waiting_rollbacks.wake_after_upgrade)
+        self._worker.step_limits.recheck_queues()
+        self._writer.execute_nowait(waiting_rollbacks.wake_after_upgrade)
         self._schedule_check()
 
     async def add_celery(self, description: dict[str, Any], is_silent: Callable[[], bool]) -> None:
@@ -169,27 +171,27 @@ class Membership:
 
         While `is_silent` returns True, this worker sends no heartbeats, so it is reported as blocked too.
         """
-        self._celery, self._is_celery_silent = encode(description), is_silent
-        self._write("set_worker_celery", self._celery)
+        self._celery_description, self._is_celery_silent = encode(description), is_silent
+        self._write("set_worker_celery", self._celery_description)
         await self._writer.drain()
 
     def _unregister(self) -> None:
-        if self._registered is not None:
-            self._store.liveness.unregister(self._registered)
-            self._registered = None
+        if self._registered_key is not None:
+            self._store.liveness.unregister(self._registered_key)
+            self._registered_key = None
 
     def _schedule_check(self) -> None:
         if not self._stopped:
-            if self._handle is not None:
-                self._handle.cancel()
-            wait_s = _ALONE_S if len(self._living) == 1 else _TAKEOVER_S
-            self._handle = asyncio.get_running_loop().call_later(wait_s, self._check)
+            if self._check_timer is not None:
+                self._check_timer.cancel()
+            wait_s = _ALONE_CHECK_INTERVAL_S if len(self._live_workers) == 1 else _CHECK_INTERVAL_S
+            self._check_timer = asyncio.get_running_loop().call_later(wait_s, self._check)
 
     def on_notification(self) -> None:
         """After another process's commit, look for changed pauses, and check the workers if they changed."""
         if self._store.is_local and self._store.worker_status_check.is_due:
             self._notice_pauses()
-        if self._store.liveness.revision != self._revision and self._worker.accepts and not self._stopped:
+        if self._store.liveness.revision != self._revision and self._worker.accepts_runs and not self._stopped:
             self._check()
 
     def _check(self) -> None:
@@ -202,23 +204,23 @@ class Membership:
         """Send a heartbeat, reap dead workers, do the periodic housekeeping, and schedule the next check."""
         try:
             self._store.check_file()
-            self._beat()
+            self._send_heartbeat()
             self._publish_workflows()
             with self._worker.errors.guard("cannot take over the runs of dead workers"):
-                await self._reap_dead()
-            is_oldest = bool(self._living) and self._living[0].key == self._worker.key
+                await self._refresh_workers()
+            is_oldest = bool(self._live_workers) and self._live_workers[0].key == self._worker.key
             await self._on_check(is_oldest)
             if is_oldest and not self._stopped:
                 await self._leftover_parts.check()
             if await self._starvation_detector.check() and not self._stopped:
-                self._describe()
+                self._publish_description()
         except Exception as error:  # noqa: BLE001 - the next check tries again
             self._worker.errors.report("cannot look for other workers and schedules", error)
         finally:
             self._is_checking = False
             self._schedule_check()
 
-    def _beat(self) -> None:
+    def _send_heartbeat(self) -> None:
         """Send a heartbeat if one is due.
 
         These heartbeats come from the event loop. When they stop, other processes report the worker as blocked, but
@@ -226,12 +228,12 @@ class Membership:
         """
         if self._is_celery_silent():
             return
-        now, abandoned = self._clock.now(), len(self._worker.threads.abandoned)
+        now, abandoned = self._clock.now(), len(self._worker.threads.abandoned_step_by_future)
         # After the last run, one more prompt heartbeat reports that the worker has become idle.
         is_busy = self._worker.attempts or self._has_reported_use
         interval_us = _HEARTBEAT_US if is_busy else limits.IDLE_HEARTBEAT_MS * US_PER_MS
-        if abs(now - self._seen_at) > interval_us or abandoned != self._abandoned:
-            self._seen_at, self._abandoned = now, abandoned
+        if abs(now - self._last_heartbeat_at) > interval_us or abandoned != self._reported_abandoned_threads:
+            self._last_heartbeat_at, self._reported_abandoned_threads = now, abandoned
             self._write("touch_worker", now, abandoned, self._report_capacity())
 
     def _report_capacity(self) -> str:
@@ -252,26 +254,28 @@ class Membership:
         if definitions != self._definitions:
             self._definitions = definitions
             publish_secrets(self._worker)
-            self._describe()
+            self._publish_description()
             self._worker.claimer.on_ready()
             self._worker.on_joined()
-            reconsider(self._worker)
+            resume_stopped_runs(self._worker)
             wake_for_messages(self._worker)
 
-    def _describe(self) -> None:
+    def _publish_description(self) -> None:
         """Write the worker's workflows, its starved runs and the version of its pauses to its row."""
         selected = self._worker.claimer.selected
         self._write(
             "describe_worker",
-            *columns_for(self._definitions, selected, self._starvation_detector.text_by_run, self._obeyed),
+            *worker_columns(
+                self._definitions, selected, self._starvation_detector.reason_by_run, self._applied_pauses_version
+            ),
         )
 
-    def _obey_pauses(self) -> None:
+    def _apply_pauses(self) -> None:
         """Apply changed pauses to the worker's runs, and confirm that in the worker's row."""
         if not self._stopped:
-            self._obeyed = self._worker.claimer.pauses.version
-            self._worker.obey_pauses()
-            self._describe()
+            self._applied_pauses_version = self._worker.claimer.pauses.version
+            self._worker.apply_pauses()
+            self._publish_description()
 
     def _notice_pauses(self) -> None:
         """Make `Claimer` read the pauses if they may have changed, since an idle worker commits nothing that would.
@@ -291,7 +295,7 @@ class Membership:
         key = self._worker.key
         self._writer.put(FunctionOperation(lambda transaction: transaction.execute(query, key, *values)))
 
-    async def _reap_dead(self) -> None:
+    async def _refresh_workers(self) -> None:
         """Reap dead workers, and update the limits and schedules that depend on the live workers.
 
         The workers' rows are read only if `Liveness.revision` says that they may have changed.
@@ -302,32 +306,36 @@ class Membership:
             self._update_peers(await reap_dead(self._store, self._writer, self._worker.key))
             self._revision = revision
         if self._worker.key is not None and not self._stopped:
-            await self._limits.update(self._worker.key, [(peer.key, peer.workflows) for peer in self._living])
-            worker_facts = [(peer.key, peer.accepts) for peer in self._living]
-            if await self._schedules.update(self._definitions, worker_facts) and self._worker.accepts:
+            await self._limits.update(self._worker.key, [(peer.key, peer.workflows) for peer in self._live_workers])
+            worker_facts = [(peer.key, peer.accepts) for peer in self._live_workers]
+            if await self._schedules.update(self._definitions, worker_facts) and self._worker.accepts_runs:
                 self._worker.on_joined()  # This sets the timer for the schedule's next tick.
 
     def _update_peers(self, live_workers: list[Peer]) -> None:
         """Remember the live workers, and notify `Claimer` if the other workers or their code have changed."""
-        has_lost_peer = not {peer.key for peer in self._living} <= {peer.key for peer in live_workers}
+        has_lost_peer = not {peer.key for peer in self._live_workers} <= {peer.key for peer in live_workers}
         if has_lost_peer and live_workers and live_workers[0].key == self._worker.key:
             # The limits of some steps may have come from the code of the worker that has left.
-            self._worker.step_limits.review()
-        self._living, now = live_workers, self._clock.now()
+            self._worker.step_limits.recheck_queues()
+        self._live_workers, now = live_workers, self._clock.now()
         peers = [peer for peer in live_workers if peer.key != self._worker.key]
         peer_facts = [(peer.key, peer.workflows, peer.accepts, peer.takes_runs(now)) for peer in peers]
         if peer_facts != self._peer_facts:
             self._peer_facts = peer_facts
-            previous_versions = self._worker.claimer.other_codes
+            previous_versions = self._worker.claimer.other_source_versions
             self._worker.claimer.on_peers_changed([peer for peer in peers if peer.takes_runs(now)])
-            if previous_versions != self._worker.claimer.other_codes:
+            if previous_versions != self._worker.claimer.other_source_versions:
                 wake_for_messages(self._worker)
-            self._warn_of_namesakes(peers)
+            self._warn_of_name_clashes(peers)
 
-    def _warn_of_namesakes(self, peers: list[Peer]) -> None:
+    def _warn_of_name_clashes(self, peers: list[Peer]) -> None:
         """Warn once if a peer has a workflow of the same name in another module, as two applications might."""
-        declared = {(name, definition.module) for peer in peers for name, definition in known_in(peer.accepts).items()}
-        for name, peer_module in sorted(declared - self._namesakes):
+        declared = {
+            (name, definition.module)
+            for peer in peers
+            for name, definition in imported_definitions_in(peer.accepts).items()
+        }
+        for name, peer_module in sorted(declared - self._reported_name_clashes):
             own_module = self._definitions[name].module if name in self._definitions else ""
             # A module has a shorter name when it runs as a script, so ``tasks`` and ``app.tasks`` count as the same.
             if (
@@ -335,7 +343,7 @@ class Membership:
                 and peer_module
                 and not (f".{own_module}".endswith(f".{peer_module}") or f".{peer_module}".endswith(f".{own_module}"))
             ):
-                self._namesakes.add((name, peer_module))
+                self._reported_name_clashes.add((name, peer_module))
                 _log.warning(
                     "%r is declared in module %s here, and in %s by another worker, but both count as one workflow; "
                     "unless it has only moved, rename one, or use one schema per application (on SQLite, one file)",
@@ -353,19 +361,19 @@ class Membership:
 
         This is needed after a failover that has lost commits, when the attempts in memory may be ahead of the database.
         """
-        if self._worker.accepts:
-            self._worker.accepts = False
+        if self._worker.accepts_runs:
+            self._worker.accepts_runs = False
             self._worker.warm.clear()
-            self._evicted()
+            self._on_evicted()
 
-    def _evicted(self) -> None:
+    def _on_evicted(self) -> None:
         """Fence all attempts, because their runs were taken from this worker, and register again as a new worker."""
         for attempt in list(self._worker.attempts.values()):
             attempt.eviction.fence()
         self._unregister()
         if not self._stopped:
-            if self._handle is not None:
-                self._handle.cancel()
+            if self._check_timer is not None:
+                self._check_timer.cancel()
             self._worker.tasks.spawn(self._join_again())
 
     async def _join_again(self) -> None:
@@ -374,13 +382,13 @@ class Membership:
                 return await self.join()
             except Exception as error:  # noqa: BLE001 - we try again
                 self._worker.errors.report("cannot register this worker again", error)
-                await asyncio.sleep(_TAKEOVER_S)
+                await asyncio.sleep(_CHECK_INTERVAL_S)
 
     def stop_checks(self) -> None:
         """Stop the periodic checks. Nothing awaits their writes, which would keep a hanging store busy forever."""
         self._stopped = True
-        if self._handle is not None:
-            self._handle.cancel()
+        if self._check_timer is not None:
+            self._check_timer.cancel()
 
     async def leave(self) -> None:
         """Record that this worker has stopped, and release the runs that it still owns."""
@@ -433,7 +441,7 @@ async def evict(store: Store, writer: Writer, readers: ReaderPool, worker_id: st
     actor = acting.get()
 
     def reap_evicted(transaction: Transaction) -> int:
-        transaction.check_reply(actor)
+        transaction.check_reply_key(actor)
         count = reap(transaction, key, seen_at, "evicted")
         store.worker_status_check.request()  # The evicted worker may be this process's own, which has to notice.
         transaction.audit("worker.evict", actor, None, {"worker": full_id, "runs": count}, by=by)
@@ -457,7 +465,7 @@ def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int
         ended_as = "stopped" if was_stopping and status == "dead" else status
         transaction.execute("end_worker", key, ended_as, transaction.now)
     # The query below cannot see the claims that this same transaction has made.
-    uncommitted_keys = [state.key for state in transaction.states() if state.owner == key]
+    uncommitted_keys = [state.key for state in transaction.dirty_states() if state.owner == key]
     expired_parts.delete_overdue(transaction)  # A script may never live long enough for the sweep of `LeftoverParts`.
     owned_keys = list(dict.fromkeys((*transaction.keys("owned_runs", key), *uncommitted_keys)))
 

@@ -10,13 +10,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from osprotocol._engine.worker.journal_loader import pages_of
+from osprotocol._engine.worker.journal_loader import read_pages
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import uses_patches
 from osprotocol._runtime.core.attempt import Attempt, Host
-from osprotocol._runtime.core.attention import stop_for
+from osprotocol._runtime.core.attention import stop_mismatched_run
 from osprotocol._runtime.replay_check import ReplayTrial, check_replay
 from osprotocol._runtime.stored.events import PATCH
 from osprotocol._runtime.stored.markers import OldCode
@@ -25,7 +25,7 @@ from osprotocol._values.json import decode
 from osprotocol.errors import StoreError
 
 
-async def settle(attempt: Attempt, difference: Difference) -> None:
+async def resolve_mismatch(attempt: Attempt, difference: Difference) -> None:
     """Run a replay check for an attempt that has met a difference, and release or stop its run.
 
     If the code matches once some records about patches are added, these are written, and the run is released for
@@ -33,7 +33,7 @@ async def settle(attempt: Attempt, difference: Difference) -> None:
     """
     claim = attempt.claim
     try:
-        events = await _events_of(attempt.worker, claim.state)
+        events = await _read_chapter(attempt.worker, claim.state)
         trial = await check_replay(attempt.worker, claim.workflow, claim.state, events)
     except StoreError:
         claim.release()
@@ -50,7 +50,7 @@ async def settle(attempt: Attempt, difference: Difference) -> None:
     if entries and not trial.differences:
         attempt.write_buffer.transact(record_patches)
     else:
-        stop_for(attempt.write_buffer, attempt.eviction, attempt.history, trial.difference or difference)
+        stop_mismatched_run(attempt.write_buffer, attempt.eviction, attempt.history, trial.difference or difference)
 
 
 def _assumed_patches(attempt: Attempt, trial: ReplayTrial) -> Iterator[c.Entry]:
@@ -62,7 +62,7 @@ def _assumed_patches(attempt: Attempt, trial: ReplayTrial) -> Iterator[c.Entry]:
 
 def _old_code_markers(attempt: Attempt) -> Iterator[c.Entry]:
     """Yield a marker for each patch whose old code this pass took, unless the journal has that marker."""
-    for name, position in attempt.cursor.declined.items():
+    for name, position in attempt.cursor.declined_patches.items():
         if not attempt.history.markers.has(position, OldCode(name)):
             yield c.Entry(PATCH, position, OldCode(name).name)
 
@@ -81,16 +81,16 @@ async def find_earlier_patches(attempt: Attempt) -> None:
     if not (is_edited and uses_patches(claim.workflow)):
         return
     state: RunState | None = claim.state
-    events = await _events_of(worker, claim.state)
+    events = await _read_chapter(worker, claim.state)
     # The failed attempt is in this journal, before the last retry, or else in the run from which this one was made.
     if retry_indexes := [index for index, event in enumerate(events) if event.type == "run.retrying"]:
         events = events[: retry_indexes[-1]]
     elif state := await worker.readers.read_small(lambda reader: reader.find(decode(claim.state.origin)["runId"])):
-        events = await _events_of(worker, state)
+        events = await _read_chapter(worker, state)
     if state is not None and not (trial := await check_replay(worker, claim.workflow, state, events)).differences:
         attempt.history.note_earlier_patches(trial.assumed)
 
 
-async def _events_of(worker: Host, run: RunState) -> list[Event]:
+async def _read_chapter(worker: Host, run: RunState) -> list[Event]:
     """Read the events of a run's current chapter."""
-    return [event async for page in pages_of(worker, run, run.chapter) for event in page]
+    return [event async for page in read_pages(worker, run, run.chapter) for event in page]

@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from osprotocol._engine.runs.downtime import Lifetime, downtimes_of, lifetimes_in, workers_for
+from osprotocol._engine.runs.downtime import WorkerLifetime, downtimes_of, lifetimes_in, workers_for
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.active_clock import counted_downtime_us, is_timed
 from osprotocol._lifecycle.state import Event, RunState
@@ -25,7 +25,7 @@ from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Change, FunctionOperation, Operation, Transaction
 from osprotocol.errors import EngineClosedError, StoreError
 
-_AT_ONCE = 250
+_BATCH_SIZE = 250
 _RETRY_S = 0.2
 
 
@@ -57,7 +57,7 @@ class ParentClocks:
             if state.has_timed_ancestor and state.parent is not None:
                 keys.add(state.parent)
         if keys:
-            self._put(partial(_correct_some, keys=sorted(keys)))
+            self._commit_with_retries(partial(_correct_clocks, keys=sorted(keys)))
 
     def correct_all(self, after: int = 0) -> None:
         """Correct all parents with a timeout, because this worker has joined or the pauses have changed.
@@ -66,16 +66,16 @@ class ParentClocks:
         """
 
         def correct_batch(transaction: Transaction) -> list[int]:
-            keys = transaction.keys("timed_parents", after, _AT_ONCE)
+            keys = transaction.keys("timed_parents", after, _BATCH_SIZE)
             if keys:
-                _correct_some(transaction, keys, lifetimes_in(transaction.rows("worker_history")))
+                _correct_clocks(transaction, keys, lifetimes_in(transaction.rows("worker_history")))
             return keys
 
         def continue_after(keys: list[int]) -> None:
-            if len(keys) == _AT_ONCE:
+            if len(keys) == _BATCH_SIZE:
                 self.correct_all(keys[-1])
 
-        self._put(correct_batch, continue_after)
+        self._commit_with_retries(correct_batch, continue_after)
 
     async def confirm_timeout(self, key: int) -> bool:
         """Take downtime off the clock of a parent that seems out of time, and return whether it still is.
@@ -85,9 +85,9 @@ class ParentClocks:
         """
 
         def confirm(transaction: Transaction) -> bool:
-            transaction.expect("worker_history")
+            transaction.expect_read("worker_history")
             lifetimes, now = lifetimes_in(transaction.rows("worker_history")), transaction.now
-            _correct(transaction, key, lifetimes)
+            _correct_clock(transaction, key, lifetimes)
             state = transaction.state(key)
             workers = workers_for(state, lifetimes, transaction.state_if_any)
             possible_downtimes = downtimes_of(workers, now, self._host.store.liveness.is_surely_alive)
@@ -98,14 +98,16 @@ class ParentClocks:
             return await self._host.writer.execute(confirm, is_pure=True)
         return False
 
-    def _put(self, work: Callable[[Transaction], Any], on_result: Callable[[Any], None] = lambda _: None) -> None:
+    def _commit_with_retries(
+        self, work: Callable[[Transaction], Any], on_result: Callable[[Any], None] = lambda _: None
+    ) -> None:
         """Queue work for the writer, retry it while the store fails, and call `on_result` with its result."""
 
         def done(operation: Operation) -> None:
             if operation.error is None:
                 on_result(operation.result)
             elif isinstance(operation.error, StoreError):  # The writer has logged the error.
-                self._host.loop.call_later(_RETRY_S, self._put, work, on_result)
+                self._host.loop.call_later(_RETRY_S, self._commit_with_retries, work, on_result)
 
         with suppress(EngineClosedError):
             self._host.writer.put(FunctionOperation(work, done))
@@ -116,20 +118,20 @@ def _may_pause_or_resume(events: list[Event]) -> bool:
     return any(event.status is not None or event.type.startswith(("run.", "child.")) for event in events)
 
 
-def _correct_some(transaction: Transaction, keys: list[int], lifetimes: Sequence[Lifetime] = ()) -> None:
+def _correct_clocks(transaction: Transaction, keys: list[int], lifetimes: Sequence[WorkerLifetime] = ()) -> None:
     """Correct several parents, each isolated from the others' errors. Without `lifetimes`, downtime is ignored."""
 
     def correct(transaction: Transaction, key: int) -> None:
         with transaction.isolated(f"cannot correct the timeout of the run in row {key}"):
-            _correct(transaction, key, lifetimes)
+            _correct_clock(transaction, key, lifetimes)
 
     transaction.for_each(correct, keys)
 
 
-def _correct(transaction: Transaction, key: int, lifetimes: Sequence[Lifetime]) -> None:
+def _correct_clock(transaction: Transaction, key: int, lifetimes: Sequence[WorkerLifetime]) -> None:
     """Send `CorrectClock` to a run if the pause of its children has changed, or if its clock has counted downtime."""
-    transaction.expect("pauses")
-    transaction.expect("any_unpaused_child", key)
+    transaction.expect_read("pauses")
+    transaction.expect_read("any_unpaused_child", key)
     state = transaction.state_if_any(key)
     if state is None or state.is_final or not is_timed(state):
         return
@@ -146,7 +148,7 @@ def _are_children_paused(transaction: Transaction, parent: RunState) -> bool:
     """Return whether a run has moving children, and each is paused itself or through its queue or workflow."""
     if not parent.children_moving:
         return False
-    if any(run.state.parent == parent.key and _may_pause_or_resume(run.events) for run in transaction.altered):
+    if any(run.state.parent == parent.key and _may_pause_or_resume(run.events) for run in transaction.dirty_runs):
         # This transaction changes a child, and the queries cannot see that yet. So the answer stays as it is, and
         # `on_commit` queues another correction.
         return parent.children_paused_at is not None
@@ -155,7 +157,7 @@ def _are_children_paused(transaction: Transaction, parent: RunState) -> bool:
     pauses = Pauses(scalar(transaction.rows("pauses")))
     if not pauses:
         return False
-    transaction.expect("living_workers")
+    transaction.expect_read("living_workers")
     children = map(transaction.state, transaction.keys("unpaused_children", parent.key))
     queue_by_workflow = declared_queues(transaction.rows("living_workers"))
     return all(pauses.find_paused(child, transaction.state_if_any, queue_by_workflow.get) for child in children)

@@ -24,9 +24,9 @@ from typing import NamedTuple
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import US_PER_S, stand_still
 
-_MARK = "_OSP_WORKER_PID"
+_MARKER_VARIABLE = "_OSP_WORKER_PID"
 """An environment variable that subprocesses inherit. It identifies one as ours even after its parent has ended."""
-_SPAWNING = frozenset({"subprocess.Popen", "os.system", "os.fork", "os.forkpty", "os.posix_spawn"})
+_SPAWN_EVENTS = frozenset({"subprocess.Popen", "os.system", "os.fork", "os.forkpty", "os.posix_spawn"})
 """The audit events that precede the start of a subprocess."""
 _POLLS, _POLL_S = 50, 0.005
 _STATE, _PARENT, _SESSION, _START_TIME = 0, 1, 3, 19
@@ -39,15 +39,15 @@ class _Process(NamedTuple):
     """A live process.
 
     Attributes:
-        parent: the process id of its parent.
+        parent_pid: the process id of its parent.
         started_s: the system's uptime when it started, which distinguishes it from an earlier process with the same id.
     """
 
-    parent: int
+    parent_pid: int
     started_s: float
 
 
-class StepPrograms:
+class StepSubprocesses:
     """Finds and kills what this process has started, in its own session, since its oldest unfinished step began.
 
     Killing the process group would be simpler, but the other commands of a shell's pipeline are in that group too.
@@ -57,13 +57,13 @@ class StepPrograms:
         self._worker = worker
         self._since_s = inf
         """The system's uptime when the oldest step that is given up began; infinite while there is no such step."""
-        self._known: set[tuple[int, float]] = set()
+        self._seen: set[tuple[int, float]] = set()
         """The process id and `started_s` of each subprocess found so far."""
-        self._earlier = _session_members()
+        self._spared_by_pid = _session_members()
         """The processes to spare, by id: at first those that already exist, such as the subprocesses of lifespans."""
-        os.environ[_MARK] = str(os.getpid())
+        os.environ[_MARKER_VARIABLE] = str(os.getpid())
 
-    def note(self) -> None:
+    def remember(self) -> None:
         """Remember the subprocesses of the running steps, while their parents still identify them.
 
         Call this before the steps are cancelled. A cancelled step may end its subprocess, and so orphan the children of
@@ -76,10 +76,10 @@ class StepPrograms:
                 uptime_s = float(Path("/proc/uptime").read_bytes().split()[0])
                 offset_s = uptime_s - self._worker.clock.now() / US_PER_S - _TOLERANCE_S
                 self._since_s = min(self._since_s, steps[0].started_at / US_PER_S + offset_s)
-                self._spare_those_of_finished_steps(offset_s)
+                self._spare_children_of_finished_steps(offset_s)
                 self._find()
 
-    def _spare_those_of_finished_steps(self, offset_s: float) -> None:
+    def _spare_children_of_finished_steps(self, offset_s: float) -> None:
         """Spare each child that a step thread started before its current step, or that an idle thread started.
 
         Linux lists the children of each thread. Adding `offset_s` converts the worker's clock to the system's uptime.
@@ -90,19 +90,19 @@ class StepPrograms:
             with suppress(OSError):
                 for pid in map(int, Path(f"/proc/self/task/{thread}/children").read_bytes().split()):
                     child = members.get(pid)
-                    if child is not None and child.started_s < since_s and (pid, child.started_s) not in self._known:
-                        self._earlier[pid] = child
+                    if child is not None and child.started_s < since_s and (pid, child.started_s) not in self._seen:
+                        self._spared_by_pid[pid] = child
 
     def kill(self) -> None:
         """Kill the subprocesses, and wait briefly until they are dead. Safe from any thread.
 
         The process must end right afterwards, because any thread that tries to start a subprocess then blocks forever.
         """
-        self.note()
+        self.remember()
         if self._since_s == inf:
             return
         # A step that sees its subprocess end may start the next one. This hook blocks such a thread forever.
-        sys.addaudithook(lambda event, _: event in _SPAWNING and threading.Event().wait())
+        sys.addaudithook(lambda event, _: event in _SPAWN_EVENTS and threading.Event().wait())
         for _ in range(_POLLS):
             if not (pids := self._find()):
                 return
@@ -112,25 +112,25 @@ class StepPrograms:
             stand_still(_POLL_S)
 
     def _find(self) -> list[int]:
-        """Return the ids of the live subprocesses to kill, parents first, and remember them in `_known`."""
+        """Return the ids of the live subprocesses to kill, parents first, and remember them in `_seen`."""
         own_pid, members = os.getpid(), _session_members()
         ancestors = [os.getppid()]
         while ancestors[-1] in members:
-            ancestors.append(members[ancestors[-1]].parent)
+            ancestors.append(members[ancestors[-1]].parent_pid)
         # The roots are the recent processes that are not spared, and that are either our children or our orphans. An
         # orphan has been adopted by one of our ancestors or by a process outside the session. It is ours if it was
         # found before, or has our environment variable.
         pids = [
             pid
             for pid, (parent, started_s) in members.items()
-            if started_s >= self._since_s and self._earlier.get(pid, _Process(0, 0)).started_s != started_s
+            if started_s >= self._since_s and self._spared_by_pid.get(pid, _Process(0, 0)).started_s != started_s
             if parent == own_pid
-            or ((parent in ancestors or parent not in members) and ((pid, started_s) in self._known or _is_marked(pid)))
+            or ((parent in ancestors or parent not in members) and ((pid, started_s) in self._seen or _is_marked(pid)))
         ]
         # The list grows during the loop, so this adds all descendants.
         for parent_pid in pids:
-            pids += [pid for pid, process in members.items() if process.parent == parent_pid]
-        self._known.update((pid, members[pid].started_s) for pid in pids)
+            pids += [pid for pid, process in members.items() if process.parent_pid == parent_pid]
+        self._seen.update((pid, members[pid].started_s) for pid in pids)
         return pids
 
 
@@ -149,7 +149,7 @@ def _session_members() -> dict[int, _Process]:
 
 
 def _is_marked(pid: int) -> bool:
-    """Return whether a process has inherited this worker's `_MARK`; False if its environment cannot be read."""
+    """Return whether a process inherited this worker's `_MARKER_VARIABLE`; False if its environment is unreadable."""
     with suppress(OSError):
-        return f"{_MARK}={os.getpid()}".encode() in Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
+        return f"{_MARKER_VARIABLE}={os.getpid()}".encode() in Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
     return False

@@ -2,7 +2,7 @@
 
 The database indexes ready runs by *lane*. A run's lane is its workflow, together with the queue if its start chose one.
 A run whose start chose no queue is in the queue that its workflow declares, which only the workers' code knows.
-`Claimer` narrows its `Lanes` to those that it can use now, and then runs a `Search`.
+`Claimer` narrows its `Lanes` to those that it can use now, and then runs a `ReadyRunSearch`.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
 
-def held_workflows(workflows: Workflows, pauses: Pauses) -> frozenset[str]:
+def paused_workflows(workflows: Workflows, pauses: Pauses) -> frozenset[str]:
     """Return the names of the workflows that are paused, or whose declared queue is paused."""
-    return frozenset(name for name, workflow in workflows.items() if pauses.holding(name, workflow.queue))
+    return frozenset(name for name, workflow in workflows.items() if pauses.find_pause(name, workflow.queue))
 
 
 class Lanes(NamedTuple):
@@ -75,8 +75,8 @@ class Lanes(NamedTuple):
     def only_unpaused(self, transaction: Transaction, pauses: Pauses, held: frozenset[str]) -> Lanes:
         """Return the lanes of which neither the workflow nor the queue is paused.
 
-        `held` is the result of `held_workflows`. If only the declared queue of a workflow is paused, its runs in other,
-        chosen queues are still found.
+        `held` is the result of `paused_workflows`. If only the declared queue of a workflow is paused, its runs in
+        other, chosen queues are still found.
         """
         queues = self.queues
         # The worker of a test serves all queues. They must be listed before the paused ones can be removed.
@@ -96,7 +96,7 @@ class Lanes(NamedTuple):
         return ceil(credit / cheapest)
 
 
-class Ready(NamedTuple):
+class SearchResult(NamedTuple):
     """The result of a search for ready runs.
 
     Attributes:
@@ -113,7 +113,7 @@ class Ready(NamedTuple):
     queues: Sequence[str] = ()
 
 
-class Search(NamedTuple):
+class ReadyRunSearch(NamedTuple):
     """The parameters of a search for the runs that have been ready longest.
 
     Attributes:
@@ -121,27 +121,27 @@ class Search(NamedTuple):
         selected: the only workflows to find, together with the descendants of their runs; None for all.
         deaths: the number of worker crashes that a run may have been in.
         skipped: the keys of runs to leave out.
-        most: the maximum number of runs to return.
+        limit: the maximum number of runs to return.
     """
 
     lanes: Lanes
     selected: frozenset[str] | None
     deaths: range
     skipped: list[int]
-    most: int
+    limit: int
 
-    def run(self, transaction: Transaction) -> Ready:
+    def run(self, transaction: Transaction) -> SearchResult:
         """Query the database, and return the runs that have been ready longest."""
         rows = self._rows(transaction)
         # Each run is a pair of its ``ready_at`` and its key.
         oldest_first = sorted(run for runs_json, _, _ in rows for run in decode(runs_json))
-        return Ready(
-            keys=[key for _, key in oldest_first[: self.most]],
-            has_more=len(oldest_first) > self.most or any(has_more for _, has_more, _ in rows),
+        return SearchResult(
+            keys=[key for _, key in oldest_first[: self.limit]],
+            has_more=len(oldest_first) > self.limit or any(has_more for _, has_more, _ in rows),
             has_suspects=any(has_suspects for _, _, has_suspects in rows),
         )
 
-    def run_in_turn(self, transaction: Transaction, queues: list[str]) -> Ready:
+    def run_round_robin(self, transaction: Transaction, queues: list[str]) -> SearchResult:
         """Return the oldest run of each queue in the given order, then the second oldest of each, and so on."""
         assert self.selected is None
         [(runs_json, has_more, has_suspects)] = transaction.rows(
@@ -149,7 +149,7 @@ class Search(NamedTuple):
         )
         # Each run is a triple of its round, the index of its queue, and its key.
         in_turn = sorted(decode(runs_json))
-        return Ready(
+        return SearchResult(
             keys=[key for _, _, key in in_turn],
             has_more=bool(has_more),
             has_suspects=bool(has_suspects),
@@ -159,7 +159,7 @@ class Search(NamedTuple):
     def _rows(self, transaction: Transaction) -> list[tuple[Any, ...]]:
         """Return one row for the selected workflows, and possibly another for their descendants in other workflows.
 
-        A row has a JSON array of runs, and the values for `Ready.has_more` and `Ready.has_suspects`.
+        A row has a JSON array of runs, and the values for `SearchResult.has_more` and `SearchResult.has_suspects`.
         """
         selected = self.selected
         if selected is None:
@@ -178,7 +178,7 @@ class Search(NamedTuple):
             self.deaths[0],
             self.deaths[-1],
             encode(self.skipped),
-            self.most,
+            self.limit,
             encode(lanes.queues),
             encode(lanes.workflows_in_queues),
         )

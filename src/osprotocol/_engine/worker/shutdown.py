@@ -15,16 +15,17 @@ import contextlib
 import logging
 import sys
 
-from osprotocol._engine.worker.programs import StepPrograms
+from osprotocol._engine.worker.programs import StepSubprocesses
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import loop_s
 from osprotocol._foundation.exit import process_exit
 from osprotocol.errors import OSProtocolError
 
-_LAST_S = 1.0
+_FINAL_CLEANUP_S = 1.0
 """The time that callbacks and cancelled steps get in total, even after the deadline."""
 _PROCESS_CLEANUP_S = 1.5
-"""The time that steps in processes get to clean up, before `_LAST_S` begins. The sum must fit into `exit.CLEANUP_S`."""
+"""The time that steps in processes get to clean up, before `_FINAL_CLEANUP_S` begins. The sum must fit into
+`exit.CLEANUP_S`."""
 _log = logging.getLogger("osprotocol")
 
 
@@ -42,16 +43,16 @@ class Shutdown:
         self.grace_s = worker.processes.grace_s = grace_s
         self.keeps_runs = False
         self._deadline_s: float | None = None
-        self._programs: StepPrograms | None = None
+        self._subprocesses: StepSubprocesses | None = None
 
-    def own_programs(self) -> None:
+    def track_subprocesses(self) -> None:
         """Arrange for the subprocesses of steps that are given up to be killed when this process exits.
 
         This applies only on Linux, and only if osprotocol ends the process itself.
         """
         if process_exit.is_ours and sys.platform == "linux":
-            self._programs = StepPrograms(self._worker)
-            process_exit.program_killers.append(self._programs.kill)
+            self._subprocesses = StepSubprocesses(self._worker)
+            process_exit.program_killers.append(self._subprocesses.kill)
 
     @property
     def has_begun(self) -> bool:
@@ -59,7 +60,7 @@ class Shutdown:
         return self._deadline_s is not None
 
     @property
-    def left_s(self) -> float:
+    def remaining_s(self) -> float:
         """The time that remains until the deadline, or 0 after it. Available only after `begin`."""
         assert self._deadline_s is not None, "only after begin"
         return max(0.0, self._deadline_s - loop_s(self._worker.loop))
@@ -70,7 +71,7 @@ class Shutdown:
         if self._deadline_s is None:
             self._deadline_s = loop_s(worker.loop) + self.grace_s
             worker.store.set_close_timeout(self.grace_s)
-        worker.accepts = False
+        worker.accepts_runs = False
         worker.park_runs()
         worker.processes.drain()
 
@@ -85,35 +86,35 @@ class Shutdown:
         if worker.running.steps:
             # Recorded before the wait, in case the process is killed during the grace period.
             self._record_stop()
-        await worker.wait_until_idle(self.left_s)
+        await worker.wait_until_idle(self.remaining_s)
         await worker.processes.stop_steps_of(
             [attempt.barrier for attempt in worker.attempts.values()], _PROCESS_CLEANUP_S
         )
-        if self._programs is not None:
+        if self._subprocesses is not None:
             # This must come first: a cancelled step may end its subprocess, and orphan the children of that.
-            self._programs.note()
+            self._subprocesses.remember()
         self._give_up_steps()
-        self._deadline_s = loop_s(worker.loop) + max(self.left_s, _LAST_S)
-        while worker.tasks.pending and self.left_s:
-            await asyncio.wait(worker.tasks.pending, timeout=self.left_s)
+        self._deadline_s = loop_s(worker.loop) + max(self.remaining_s, _FINAL_CLEANUP_S)
+        while worker.tasks.pending and self.remaining_s:
+            await asyncio.wait(worker.tasks.pending, timeout=self.remaining_s)
         remaining_branches = [task for attempt in worker.attempts.values() for task in attempt.scheduler.branches]
         for task in remaining_branches:
             task.cancel()
         if remaining_branches:
-            await asyncio.wait(remaining_branches, timeout=min(self.left_s, _LAST_S))
+            await asyncio.wait(remaining_branches, timeout=min(self.remaining_s, _FINAL_CLEANUP_S))
         worker.running.parts.close()
         worker.threads.shutdown(wait=False)
-        await worker.processes.close(self.left_s)
+        await worker.processes.close(self.remaining_s)
         process_exit.has_leftovers |= process_exit.is_ours and worker.running.has_given_up
 
     def close_store(self) -> None:
         """Close the store, unless the worker keeps runs. Those are released only when the process ends."""
         if self.keeps_runs:
-            process_exit.releases.append(self._release)
+            process_exit.releases.append(self._release_at_exit)
         else:
             self._worker.store.close()
 
-    def _release(self) -> None:
+    def _release_at_exit(self) -> None:
         """At the process's exit, let other workers take the kept runs, unless they notice the exit anyway."""
         store, key = self._worker.store, self._worker.key
         if key is not None and not store.liveness.ends_with_process:
@@ -148,4 +149,4 @@ class Shutdown:
     def _record_stop(self) -> None:
         """Mark the worker as stopping, so that the end of this process does not count as a crash against its runs."""
         key = self._worker.key
-        self._worker.writer.put_quietly(lambda transaction: transaction.execute("stop_worker", key, transaction.now))
+        self._worker.writer.execute_nowait(lambda transaction: transaction.execute("stop_worker", key, transaction.now))

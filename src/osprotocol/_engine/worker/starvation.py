@@ -19,9 +19,9 @@ from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._store.interface import Reader
 from osprotocol.workflow import known_workflows
 
-_PATIENCE_S = 3.0
+_REPORT_AFTER_S = 3.0
 """How long a wait must last before it is reported. Other workers have this long to claim the awaited runs."""
-_MOST_BELOW = 20
+_MAX_DESCENDANTS = 20
 """How many runs are read in the search for a descendant of an awaited run that cannot begin."""
 
 
@@ -29,29 +29,29 @@ class StarvationDetector:
     """Finds the starved runs of one worker.
 
     Attributes:
-        text_by_run: why each run is stuck, by run id. `Membership` publishes this in the worker's row, so the report
+        reason_by_run: why each run is stuck, by run id. `Membership` publishes this in the worker's row, so the report
             ends with the worker.
     """
 
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
-        self.text_by_run: dict[str, str] = {}
-        self._since_s: dict[str, float] = {}
+        self.reason_by_run: dict[str, str] = {}
+        self._since_s_by_run: dict[str, float] = {}
         """For each awaited run id, the loop time since which its waiters have been seen to exhaust a resource."""
         self._awaiting_slots = AwaitingSlots(worker)
 
     async def check(self) -> bool:
-        """Update `text_by_run`, and return whether it has changed. Log a warning when runs first become stuck."""
-        current = await self._without_room() | await self._awaiting_slots.check(_PATIENCE_S)
-        previous, self.text_by_run = self.text_by_run, current
+        """Update `reason_by_run`, and return whether it has changed. Log a warning when runs first become stuck."""
+        current = await self._find_starved_runs() | await self._awaiting_slots.check(_REPORT_AFTER_S)
+        previous, self.reason_by_run = self.reason_by_run, current
         if current and not previous:
             logging.getLogger("osprotocol").warning("run %s is stuck: %s", *next(iter(current.items())))
         return current != previous
 
-    async def _without_room(self) -> dict[str, str]:
+    async def _find_starved_runs(self) -> dict[str, str]:
         """Return, by run id, a reason for each waiting or awaited run that is stuck because this worker is full."""
         worker, now_s = self._worker, loop_s(self._worker.loop)
-        exhausted = self._filled()
+        exhausted = self._exhausted_resources()
         # If a step waits for several runs, only the last is considered.
         waits = [
             (step.run_id, awaited_id, resource)
@@ -59,9 +59,11 @@ class StarvationDetector:
             for step in steps
             for awaited_id in [*step.awaited][-1:]
         ]
-        self._since_s = {awaited_id: self._since_s.get(awaited_id, now_s) for _, awaited_id, _ in waits}
+        self._since_s_by_run = {awaited_id: self._since_s_by_run.get(awaited_id, now_s) for _, awaited_id, _ in waits}
         reason_by_run: dict[str, str] = {}
-        if overdue := [awaited_id for awaited_id, since_s in self._since_s.items() if now_s - since_s >= _PATIENCE_S]:
+        if overdue := [
+            awaited_id for awaited_id, since_s in self._since_s_by_run.items() if now_s - since_s >= _REPORT_AFTER_S
+        ]:
             queued_keys = {
                 claim.key for pool in (worker.threads, worker.processes) for claim in pool.slots.waits_by_run()
             }
@@ -71,14 +73,14 @@ class StarvationDetector:
                 }
             )
             reason_by_run = {
-                run_id: _describe(resource)
+                run_id: _describe_starvation(resource)
                 for waiter_id, awaited_id, resource in waits
                 if awaited_id in blocked_ids
                 for run_id in (waiter_id, awaited_id)
             }
         return reason_by_run
 
-    def _filled(self) -> Iterator[tuple[str, list[RunningStep]]]:
+    def _exhausted_resources(self) -> Iterator[tuple[str, list[RunningStep]]]:
         """Yield the name of each resource that waiting steps have used up entirely, together with those steps."""
         worker = self._worker
         waiting = [step for step in worker.running.steps if step.awaited]
@@ -102,12 +104,12 @@ class StarvationDetector:
             if run.key in queued_keys or (run.ready_at is not None and is_served):
                 return True
             if run.children_moving:
-                children = reader.rows("awaited_children", (run.key,))[: _MOST_BELOW - len(runs)]
+                children = reader.rows("awaited_children", (run.key,))[: _MAX_DESCENDANTS - len(runs)]
                 runs += [reader.load(key) for (key,) in children]
         return False
 
 
-def _describe(resource: str) -> str:
+def _describe_starvation(resource: str) -> str:
     return (
         f"tasks or steps that wait for other runs fill a worker's {resource}, so those runs cannot begin; wait in a "
         f"@workflow with 'await ctx.run(...)' instead, or give the awaited tasks their own queue and worker"

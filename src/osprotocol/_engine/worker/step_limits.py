@@ -20,7 +20,7 @@ from osprotocol._definition.options import StepOptions
 from osprotocol._engine.runs import step_queues
 from osprotocol._foundation.clock import US_PER_S, Clock
 from osprotocol._lifecycle.policy import Quota
-from osprotocol._lifecycle.step_limits import Declaration, LimitedCall, StepSlot
+from osprotocol._lifecycle.step_limits import DeclaredLimit, LimitedCall, StepSlot
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
@@ -32,7 +32,7 @@ _TRIM_EVERY_US = 60 * US_PER_S
 
 
 class StepLimits:
-    """The worker's implementation of the `Limits` protocol, through which attempts use the limits of steps.
+    """The worker's implementation of the `SharedStepLimits` protocol, through which attempts use the limits of steps.
 
     Attributes:
         is_held_by_slot: every slot that was requested, and neither denied nor released. The value is False while the
@@ -42,7 +42,7 @@ class StepLimits:
     def __init__(self, writer: Writer, clock: Clock) -> None:
         self._writer, self._clock = writer, clock
         self.is_held_by_slot: dict[StepSlot, bool] = {}
-        self._asks = 0
+        self._request_count = 0
         """How many slots this worker has requested. The count gives each slot its number."""
         self._trim_at = 0
 
@@ -52,8 +52,8 @@ class StepLimits:
         After the commit, `on_answer` is called with whether the slot was granted. If the commit fails, the run's claim
         is lost instead. The caller must release the returned slot unless the answer is False.
         """
-        self._asks += 1
-        slot = StepSlot(write_buffer.claim.key, write_buffer.claim.epoch, self._asks, call)
+        self._request_count += 1
+        slot = StepSlot(write_buffer.claim.key, write_buffer.claim.epoch, self._request_count, call)
 
         def answered(operation: Operation) -> None:
             if operation.error is not None:
@@ -67,7 +67,7 @@ class StepLimits:
                 self.is_held_by_slot[slot] = True
             on_answer(operation.result)
 
-        write_buffer.transact_aside(partial(step_queues.ask, slot=slot), answered)
+        write_buffer.transact_unseen(partial(step_queues.try_acquire, slot=slot), answered)
         self.is_held_by_slot[slot] = False
         if call.quota.starts is not None:
             self._trim_starts()
@@ -77,7 +77,9 @@ class StepLimits:
         """Delete the starts that no longer count against a rate, unless that was done recently."""
         if self._clock.now() >= self._trim_at:
             self._trim_at = self._clock.now() + _TRIM_EVERY_US
-            self._writer.put_quietly(lambda transaction: transaction.execute("forget_deleted_starts", transaction.now))
+            self._writer.execute_nowait(
+                lambda transaction: transaction.execute("forget_deleted_starts", transaction.now)
+            )
 
     def release(self, slot: StepSlot, pause_ms: int = 0) -> None:
         """Free a slot, unless it is free already. No try under its limit then begins for `pause_ms`."""
@@ -89,9 +91,12 @@ class StepLimits:
 
     def step_aside(self, write_buffer: WriteBuffer, position: str) -> None:
         """Pass the capacity that is reserved for a woken step on to the next, because the step cannot use it now."""
-        write_buffer.transact_aside(
+        write_buffer.transact_unseen(
             partial(
-                step_queues.step_aside, run=write_buffer.claim.key, epoch=write_buffer.claim.epoch, position=position
+                step_queues.release_reservation,
+                run=write_buffer.claim.key,
+                epoch=write_buffer.claim.epoch,
+                position=position,
             )
         )
 
@@ -102,35 +107,37 @@ class StepLimits:
         too.
         """
         run, epoch = write_buffer.claim.key, write_buffer.claim.epoch
-        write_buffer.transact_aside(
+        write_buffer.transact_unseen(
             partial(step_queues.leave, run=run, epoch=epoch, position=position, has_lost_limit=has_lost_limit)
         )
 
-    def restate_slots(self, worker_key: int | None) -> None:
+    def resync_slots(self, worker_key: int | None) -> None:
         """Store the slots that this process holds, and free any others that are stored for the worker.
 
         This is needed when the worker has registered again, or when a failover may have lost commits.
         """
-        if worker_key is None or not self._asks:
+        if worker_key is None or not self._request_count:
             return
         kept_keys = {slot.key for slot in self.is_held_by_slot}
         held_slots = [slot for slot, is_held in self.is_held_by_slot.items() if is_held]
 
         def restate(transaction: Transaction) -> None:
             step_queues.free_slots_of(transaction, worker_key, but=kept_keys)
-            step_queues.restate_slots(transaction, worker_key, held_slots)
+            step_queues.rewrite_slots(transaction, worker_key, held_slots)
 
         # A retry starts from the beginning, because other slots may be held by then.
-        self._commit(restate, retry=partial(self.restate_slots, worker_key))
+        self._commit(restate, retry=partial(self.resync_slots, worker_key))
 
-    def review(self, after: str = "") -> None:
+    def recheck_queues(self, after: str = "") -> None:
         """Wake the first try in each queue whose limit this process does not declare in the same way.
 
         A deploy may have changed or removed the limit, which a try finds out only by requesting its slot again. The
         queues are handled in batches, beginning after the name `after`.
         """
-        probe = partial(step_queues.probe_undeclared, declared=_declarations(), after=after)
-        self._commit(probe, on_result=lambda last_queue: None if last_queue is None else self.review(last_queue))
+        probe = partial(step_queues.wake_if_limit_changed, declared=_declarations(), after=after)
+        self._commit(
+            probe, on_result=lambda last_queue: None if last_queue is None else self.recheck_queues(last_queue)
+        )
 
     def _commit(
         self,
@@ -161,9 +168,9 @@ class StepLimits:
             self._writer.put(FunctionOperation(change, done, is_pure=is_pure))
 
 
-def _declarations() -> set[Declaration]:
+def _declarations() -> set[DeclaredLimit]:
     """Return the limits that this process's steps declare, except where steps of the same name disagree."""
-    declarations_by_step = defaultdict[str, set[Declaration | None]](set)
+    declarations_by_step = defaultdict[str, set[DeclaredLimit | None]](set)
     for options in options_of_steps():
         declarations_by_step[options.name].add(_declaration_of(options))
     return {
@@ -175,9 +182,9 @@ def _declarations() -> set[Declaration]:
     }
 
 
-def _declaration_of(options: StepOptions) -> Declaration | None:
+def _declaration_of(options: StepOptions) -> DeclaredLimit | None:
     limit = options.limit
     if limit is None:
         return None
     has_key = limit.key is not None or limit.key_of is not None
-    return Declaration(options.name, str(limit.name), has_key, Quota(limit.runs, limit.starts, limit.per_ms))
+    return DeclaredLimit(options.name, str(limit.name), has_key, Quota(limit.runs, limit.starts, limit.per_ms))

@@ -55,6 +55,6 @@ class BackgroundTasks:
         """
         variables = self.variables.copy()
         attempt = executing_attempt.get()
-        if attempt is not None and attempt.scheduler.branch_here() is not None:
+        if attempt is not None and attempt.scheduler.current_branch() is not None:
             variables.run(executing_attempt.set, attempt)
         return variables

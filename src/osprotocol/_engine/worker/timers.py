@@ -24,15 +24,15 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol.errors import CorruptDatabaseError
 
-_DUE_AT_ONCE = 500
-_DELETED_AT_ONCE = 100
-_OTHERS_DUE_US = US_PER_S
+_MAX_BATCH_SIZE = 500
+_DELETE_BATCH_SIZE = 100
+_OWNER_GRACE_US = US_PER_S
 """How long a due run that another worker owns is left to that worker, and how often it is checked after that."""
 _POSTPONED_US = 10 * US_PER_S
 """How long an item or a deletion that has failed waits for its next try."""
 
 
-class _Due(NamedTuple):
+class _DueBatch(NamedTuple):
     """The runs that a sweep handles, and the next due times in the database. A time is None if there is none.
 
     Attributes:
@@ -53,17 +53,17 @@ class _Due(NamedTuple):
     step_limit_at: int | None
 
 
-class _Swept(NamedTuple):
+class _SweepResult(NamedTuple):
     """The result of a sweep.
 
     Attributes:
-        ours: the keys of the due runs that this worker owns, whose timeouts it must check.
+        owned_keys: the keys of the due runs that this worker owns, whose timeouts it must check.
         undecided_event_by_key: the runs that the next sweep skips, unless they have a newer event than this.
         sweep_at: when to sweep next; None if nothing is scheduled.
         delete_at: when the next run is due for deletion; None if none is.
     """
 
-    ours: list[int]
+    owned_keys: list[int]
     undecided_event_by_key: dict[int, int]
     sweep_at: int | None
     delete_at: int | None
@@ -83,19 +83,19 @@ class DueTimers:
     def __init__(self, worker: Worker, on_deleted: Callable[[], None]) -> None:
         self._on_deleted = on_deleted
         self._is_deleting = False
-        self._delete_from = 0
+        self._retry_deletion_at = 0
         """After a failed deletion, the earliest instant for the next try."""
         self._worker = worker
         self._writer = worker.writer
         self._clock = worker.clock
         self._timer: Timer | None = None
-        self._when: int | None = None
+        self._armed_at: int | None = None
         """The instant to which the timer is set; None if it is not set."""
-        self._sweeping = False
-        self._noted: int | None = None
-        """The earliest instant passed to `note` during the current sweep."""
+        self._is_sweeping = False
+        self._requested_at: int | None = None
+        """The earliest instant passed to `wake_by` during the current sweep."""
         self._stopped = False
-        self._at_once = _DUE_AT_ONCE
+        self._batch_size = _MAX_BATCH_SIZE
         """The current batch size. It drops to 1 when an item fails a commit, and doubles with each success."""
         self._items: list[int | str] = []
         """The items of the current or last sweep, among which the cause of a failed commit is sought."""
@@ -106,33 +106,33 @@ class DueTimers:
         """The store's errors that are caused by the written data. Only a transaction knows them, so a sweep copies
         them."""
 
-    def note(self, due_at: int | None) -> None:
+    def wake_by(self, due_at: int | None) -> None:
         """Make sure that the timer fires no later than `due_at`. None is ignored."""
         if due_at is None or self._stopped:
             return
-        if self._sweeping:
-            self._noted = due_at if self._noted is None else min(self._noted, due_at)
-        elif self._when is None or due_at < self._when:
+        if self._is_sweeping:
+            self._requested_at = due_at if self._requested_at is None else min(self._requested_at, due_at)
+        elif self._armed_at is None or due_at < self._armed_at:
             self._arm(due_at)
 
     def _arm(self, when: int) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        self._when = when
+        self._armed_at = when
         self._timer = self._clock.call_at(when, self.sweep)
 
     def sweep(self) -> None:
         """Queue a sweep, unless one is in progress. It handles a batch of due items, and sets the timer again."""
-        if self._sweeping or self._stopped:
+        if self._is_sweeping or self._stopped:
             return
-        self._sweeping, self._when, self._noted, self._items = True, None, None, []
-        self._writer.put(FunctionOperation(self._do_due, self._done))
+        self._is_sweeping, self._armed_at, self._requested_at, self._items = True, None, None, []
+        self._writer.put(FunctionOperation(self._fire_due, self._on_sweep_done))
 
-    def _do_due(self, transaction: Transaction) -> _Swept:
+    def _fire_due(self, transaction: Transaction) -> _SweepResult:
         """Fire a batch of due timers and schedules in a transaction, and work out when to sweep next."""
         now = transaction.now
         self._items = []
-        self._rejections = transaction.rejections
+        self._rejections = transaction.data_errors
         self._retry_at_by_item = {item: at for item, at in self._retry_at_by_item.items() if at > now}
 
         due = self._find_due(transaction)
@@ -145,21 +145,21 @@ class DueTimers:
 
         upcoming += [tick_at, *self._retry_at_by_item.values()]
         undecided = {}
-        if len(self._items) >= self._at_once:
+        if len(self._items) >= self._batch_size:
             upcoming.append(now)  # The batch was full, so more may be due.
-            undecided = _unchanged(transaction, due.event_by_key)
+            undecided = _unchanged_entries(transaction, due.event_by_key)
         elif due.keys or self._undecided_event_by_key:
-            upcoming.append(now + _OTHERS_DUE_US)  # Another worker may have yet to decide on a timeout.
+            upcoming.append(now + _OWNER_GRACE_US)  # Another worker may have yet to decide on a timeout.
         sweep_at = min((at for at in upcoming if at is not None), default=None)
-        return _Swept(owned_keys, undecided, sweep_at, due.delete_at)
+        return _SweepResult(owned_keys, undecided, sweep_at, due.delete_at)
 
-    def _find_due(self, transaction: Transaction) -> _Due:
+    def _find_due(self, transaction: Transaction) -> _DueBatch:
         """Find a batch of runs with a due timer or expiry, except those that are postponed or undecided."""
         now = transaction.now
         postponed = self._retry_at_by_item
         # The query also returns the runs that are skipped below, so it must return that many more.
-        limit = self._at_once + len(postponed) + len(self._undecided_event_by_key)
-        rows = transaction.rows("due_runs", now, self._worker.key, now - _OTHERS_DUE_US, limit)
+        limit = self._batch_size + len(postponed) + len(self._undecided_event_by_key)
+        rows = transaction.rows("due_runs", now, self._worker.key, now - _OWNER_GRACE_US, limit)
         # A row is a run's key and last event, so the intersection has the undecided runs that have not changed.
         skipped = {key for key, _ in self._undecided_event_by_key.items() & rows}
         candidates = [key for key, _ in rows if key not in skipped]
@@ -168,10 +168,10 @@ class DueTimers:
             expiring = transaction.rows("expiring_runs", now, limit)
             candidates += [key for key, at in expiring if at <= now]
             expires_at = next((at for _, at in expiring if at > now), None)
-        keys = [key for key in candidates if key not in postponed][: self._at_once]
+        keys = [key for key in candidates if key not in postponed][: self._batch_size]
         covered_keys = skipped.union(keys)
         event_by_key = {key: event for key, event in rows if key in covered_keys}
-        return _Due(keys, event_by_key, timer_at, expires_at, delete_at, step_limit_at)
+        return _DueBatch(keys, event_by_key, timer_at, expires_at, delete_at, step_limit_at)
 
     def _further_timers(self, transaction: Transaction) -> list[int]:
         """Return the instants that the query ``next_due`` misses.
@@ -180,9 +180,11 @@ class DueTimers:
         worker that owns it.
         """
         now = transaction.now
-        unstored = [state.due_at for state in transaction.states() if state.due_at is not None and state.due_at > now]
-        elsewhere = transaction.rows("due_elsewhere", now - _OTHERS_DUE_US, now, self._worker.key)
-        return unstored + [at + _OTHERS_DUE_US for (at,) in elsewhere if at is not None]
+        unstored = [
+            state.due_at for state in transaction.dirty_states() if state.due_at is not None and state.due_at > now
+        ]
+        elsewhere = transaction.rows("due_elsewhere", now - _OWNER_GRACE_US, now, self._worker.key)
+        return unstored + [at + _OWNER_GRACE_US for (at,) in elsewhere if at is not None]
 
     def _run_timers(self, transaction: Transaction, keys: list[int]) -> list[int]:
         """Fire or postpone the timer of each run, and return the keys of the runs that this worker owns."""
@@ -204,7 +206,7 @@ class DueTimers:
             if not is_ours and state.owner and state.cancel_deadline and not liveness.is_surely_alive(state.owner):
                 # Do not cut off the cleanup after a cancel yet. If the run's worker has died, the next worker does that
                 # cleanup.
-                return False, _OTHERS_DUE_US
+                return False, _OWNER_GRACE_US
             if _is_left_to_its_worker(state, transaction.now):
                 return is_ours, 0  # A write would announce the due timer again, and so start the next sweep at once.
             new_state = transaction.apply(key, c.TimerDue()).state
@@ -214,31 +216,33 @@ class DueTimers:
 
     def _take_schedule(self, name: str) -> bool:
         """Add a due schedule to this sweep and return True, unless it is postponed or a reduced batch is full."""
-        if name in self._retry_at_by_item or (self._at_once < _DUE_AT_ONCE and len(self._items) >= self._at_once):
+        if name in self._retry_at_by_item or (
+            self._batch_size < _MAX_BATCH_SIZE and len(self._items) >= self._batch_size
+        ):
             return False
         self._items.append(name)
         return True
 
-    def _done(self, operation: Operation) -> None:
+    def _on_sweep_done(self, operation: Operation) -> None:
         """Handle the outcome of a sweep: have the worker check its timeouts, and set the timer for the next sweep."""
-        self._sweeping = False
+        self._is_sweeping = False
         if self._stopped:
             return
-        self.note(self._noted)
+        self.wake_by(self._requested_at)
         if operation.error is not None:  # The writer has logged the error.
-            if self._items and self._is_of_an_item(operation.error):
+            if self._items and self._may_be_item_error(operation.error):
                 self._find_failing_item(operation.error)
             else:
                 self._arm(self._clock.now() + US_PER_S)
             return
-        self._at_once = min(2 * self._at_once, _DUE_AT_ONCE)
-        swept: _Swept = operation.result
+        self._batch_size = min(2 * self._batch_size, _MAX_BATCH_SIZE)
+        swept: _SweepResult = operation.result
         self._undecided_event_by_key = swept.undecided_event_by_key
-        for key in swept.ours:
+        for key in swept.owned_keys:
             self._worker.on_timer_due(key)
-        self.note(swept.sweep_at)
+        self.wake_by(swept.sweep_at)
         if swept.delete_at is not None and not self._is_deleting:
-            self._delete_at(max(swept.delete_at, self._delete_from))
+            self._delete_at(max(swept.delete_at, self._retry_deletion_at))
 
     def _delete_at(self, when: int) -> None:
         """Delete a batch of runs whose ``keep`` has passed, or set the timer if `when` is in the future.
@@ -246,22 +250,22 @@ class DueTimers:
         The deletion is an operation of its own, so that it cannot fail a sweep.
         """
         if when > self._clock.now():
-            self.note(when)
+            self.wake_by(when)
         else:
             self._is_deleting = True
-            delete = partial(retention.delete_expired_runs, limit=_DELETED_AT_ONCE)
-            self._writer.put(FunctionOperation(delete, self._deleted))
+            delete = partial(retention.delete_expired_runs, limit=_DELETE_BATCH_SIZE)
+            self._writer.put(FunctionOperation(delete, self._on_deletion_done))
 
-    def _deleted(self, operation: Operation) -> None:
+    def _on_deletion_done(self, operation: Operation) -> None:
         """Handle the outcome of a deletion, and sweep again to learn when the next one is due."""
         self._is_deleting = False
         if operation.error is not None:
-            self._delete_from = self._clock.now() + _POSTPONED_US
+            self._retry_deletion_at = self._clock.now() + _POSTPONED_US
         elif not self._stopped:
             self._on_deleted()
-        self.note(self._clock.now())
+        self.wake_by(self._clock.now())
 
-    def _is_of_an_item(self, error: BaseException) -> bool:
+    def _may_be_item_error(self, error: BaseException) -> bool:
         """Return whether a single item can have caused a commit's error, as opposed to a failure of the database."""
         return isinstance(error, CorruptDatabaseError) or isinstance(error.__cause__, self._rejections)
 
@@ -272,7 +276,7 @@ class DueTimers:
             self._retry_at_by_item[item] = self._clock.now() + _POSTPONED_US
             action = f"start schedule {item}" if isinstance(item, str) else f"run the timer of the run in row {item}"
             self._worker.errors.report(f"cannot {action}", error)
-        self._at_once = 1
+        self._batch_size = 1
         self._arm(self._clock.now())
 
     def stop(self) -> None:
@@ -290,7 +294,7 @@ def _is_left_to_its_worker(state: RunState, now: int) -> bool:
     return not decision.events and decision.state.due_at == state.due_at
 
 
-def _unchanged(transaction: Transaction, event_by_key: dict[int, int]) -> dict[int, int]:
+def _unchanged_entries(transaction: Transaction, event_by_key: dict[int, int]) -> dict[int, int]:
     """Return the entries of `event_by_key` whose runs the transaction has not changed."""
-    changed = {state.key for state in transaction.states()}
+    changed = {state.key for state in transaction.dirty_states()}
     return {key: event for key, event in event_by_key.items() if key not in changed}

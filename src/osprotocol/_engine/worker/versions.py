@@ -5,8 +5,8 @@ does not match the code here can be left to another worker; `_runtime/versions.p
 is its declared version, or else a digest of its source.
 
 If one code cannot continue a run, every other code tries it once. The live workers try before the run is *stopped* with
-an attention request, and a worker that joins later tries through `reconsider`. `Membership` calls this module when the
-worker registers, and when more workflows are defined.
+an attention request, and a worker that joins later tries through `resume_stopped_runs`. `Membership` calls this module
+when the worker registers, and when more workflows are defined.
 """
 
 from __future__ import annotations
@@ -16,18 +16,18 @@ from typing import Any, NamedTuple
 
 from osprotocol._definition.callables import origin_of
 from osprotocol._engine.runs import new_code
-from osprotocol._engine.views.arguments import SECRETS_OF, secret_schema
+from osprotocol._engine.views.arguments import SECRETS_SETTING_PREFIX, secret_schema
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import tried_codes
-from osprotocol._runtime.calls.compare import INPUT
+from osprotocol._runtime.calls.compare import INPUT_KEY
 from osprotocol._runtime.versions import STARVED, Definition, is_selected
-from osprotocol._store.pauses import CONFIRMED
+from osprotocol._store.pauses import CONFIRMED_PAUSES_KEY
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.workflow import Workflow, known_workflows
 
-_AT_ONCE = 500
+_BATCH_SIZE = 500
 
 
 def own_definitions(worker: Worker) -> dict[str, Definition]:
@@ -55,7 +55,7 @@ def _definition_of(worker: Worker, workflow: Workflow[..., Any]) -> Definition:
     )
 
 
-def columns_for(
+def worker_columns(
     definitions: dict[str, Definition],
     selected: Collection[str] | None,
     starved: dict[str, str] | None = None,
@@ -75,15 +75,17 @@ def columns_for(
     served = {name: definition.code for name, definition in definitions.items() if definition.is_served}
     codes = {name: code for name, code in served.items() if selected is None or name in selected}
     accepts = {name: list(definition) for name, definition in definitions.items()}
-    notes = {key: note for key, note in ((STARVED, starved), (CONFIRMED, pauses)) if note}
+    notes = {key: note for key, note in ((STARVED, starved), (CONFIRMED_PAUSES_KEY, pauses)) if note}
     return encode(codes), encode({**accepts, **notes})
 
 
 def publish_secrets(worker: Worker) -> None:
     """Store which arguments are declared secret, so that processes without the workflows can redact them in lists."""
-    schemas = ((SECRETS_OF + name, secret_schema(workflow)) for name, workflow in sorted(known_workflows().items()))
+    schemas = (
+        (SECRETS_SETTING_PREFIX + name, secret_schema(workflow)) for name, workflow in sorted(known_workflows().items())
+    )
     if rows := [(name, schema) for name, schema in schemas if schema]:
-        worker.writer.put_quietly(lambda transaction: transaction.change_many("put_setting", rows))
+        worker.writer.execute_nowait(lambda transaction: transaction.execute_many("put_setting", rows))
 
 
 class _UntriedRun(NamedTuple):
@@ -93,7 +95,7 @@ class _UntriedRun(NamedTuple):
     code: str
 
 
-def reconsider(worker: Worker) -> None:
+def resume_stopped_runs(worker: Worker) -> None:
     """Resume the runs that were stopped because no code matched them, if this worker's code has not been tried.
 
     The work is queued for the writer in batches, and this function does not wait for it.
@@ -104,7 +106,7 @@ def reconsider(worker: Worker) -> None:
         key, code = untried
         with transaction.isolated(f"cannot continue the stopped run in row {key}"):
             if selected is None or is_selected(transaction.state(key), selected, transaction.state_if_any):
-                transaction.apply(key, c.Reconsider(code))
+                transaction.apply(key, c.TryNewCode(code))
                 return True
         return False
 
@@ -117,20 +119,22 @@ def reconsider(worker: Worker) -> None:
             with transaction.isolated(f"cannot continue the stopped run in row {key}"):
                 detail = decode(payload)
                 # If the run's input did not match, changed types of the parameters count as new code too.
-                code = definitions[workflow].input_code if detail.get("key") == INPUT else definitions[workflow].code
+                code = (
+                    definitions[workflow].input_code if detail.get("key") == INPUT_KEY else definitions[workflow].code
+                )
                 # A request without a list of tried codes is about another problem, so its run stays stopped.
                 if code not in (tried_codes(detail) or (code,)):
                     untried.append(_UntriedRun(key, code))
-        for first in range(0, len(untried), _AT_ONCE):
-            if any(transaction.for_each(resume, untried[first : first + _AT_ONCE])):
-                return first + _AT_ONCE < len(untried)
+        for first in range(0, len(untried), _BATCH_SIZE):
+            if any(transaction.for_each(resume, untried[first : first + _BATCH_SIZE])):
+                return first + _BATCH_SIZE < len(untried)
         return False
 
     def on_done(operation: Operation) -> None:
         if operation.error is None and operation.result:
-            reconsider(worker)
+            resume_stopped_runs(worker)
 
-    if worker.accepts:
+    if worker.accepts_runs:
         worker.writer.put(FunctionOperation(resume_some, on_done))
 
 
@@ -142,13 +146,13 @@ def wake_for_messages(worker: Worker, after: int = 0) -> None:
 
     def wake_some(transaction: Transaction) -> int | None:
         # The first query avoids a scan of all unfinished runs if there are no messages at all.
-        rows = transaction.rows("oldest_message") and transaction.rows("parked_with_messages", after, _AT_ONCE)
-        new_code.wake(transaction, (key for key, may_have_message in rows if may_have_message))
-        return max(key for key, _ in rows) if len(rows) == _AT_ONCE else None
+        rows = transaction.rows("oldest_message") and transaction.rows("parked_with_messages", after, _BATCH_SIZE)
+        new_code.wake_for_messages(transaction, (key for key, may_have_message in rows if may_have_message))
+        return max(key for key, _ in rows) if len(rows) == _BATCH_SIZE else None
 
     def on_done(operation: Operation) -> None:
         if operation.error is None and operation.result:
             wake_for_messages(worker, operation.result)
 
-    if worker.accepts:
+    if worker.accepts_runs:
         worker.writer.put(FunctionOperation(wake_some, on_done))

@@ -24,11 +24,11 @@ _EVENT_BYTES = 1_024
 """The memory that one event is estimated to need, apart from its value."""
 _BRANCH_BYTES = 8_192
 """The memory that one suspended branch is estimated to need."""
-_WORTH_BYTES = SHORT_JOURNAL_EVENTS * _EVENT_BYTES
+_MIN_WARM_BYTES = SHORT_JOURNAL_EVENTS * _EVENT_BYTES
 """The estimated size from which a run is kept. Smaller runs are replayed in a few milliseconds."""
 
 
-class _Copy(NamedTuple):
+class _WarmCopy(NamedTuple):
     """A warm attempt, its estimated size in bytes, and the timer that evicts it."""
 
     attempt: Attempt
@@ -36,14 +36,14 @@ class _Copy(NamedTuple):
     expiry: asyncio.TimerHandle
 
 
-def _size_of(attempt: Attempt) -> int:
+def _estimated_size(attempt: Attempt) -> int:
     """Estimate the bytes that an attempt's history needs."""
-    return attempt.history.counts.size + attempt.claim.state.length * _EVENT_BYTES
+    return attempt.history.counts.size + attempt.claim.state.chapter_length * _EVENT_BYTES
 
 
 def _is_worth_keeping(attempt: Attempt) -> bool:
     """Return whether a replay would be slow. Tests that want a replay at every wait set a linger time of zero."""
-    return attempt.worker.linger_s > 0 and _size_of(attempt) >= _WORTH_BYTES
+    return attempt.worker.linger_s > 0 and _estimated_size(attempt) >= _MIN_WARM_BYTES
 
 
 class WarmRuns:
@@ -58,7 +58,7 @@ class WarmRuns:
     """
 
     def __init__(self, spawn: Callable[[Coroutine[Any, Any, Any]], None]) -> None:
-        self.copies: dict[int, _Copy] = {}
+        self.copies: dict[int, _WarmCopy] = {}
         self.size = 0
         self._spawn = spawn
 
@@ -67,15 +67,21 @@ class WarmRuns:
 
     def add(self, attempt: Attempt) -> bool:
         """Keep an idle attempt if that is worthwhile and safe, and return whether it is kept."""
-        if not _is_worth_keeping(attempt) or attempt.journal.last is None or attempt.diagnostics.error is not None:
+        if (
+            not _is_worth_keeping(attempt)
+            or attempt.journal.last_event is None
+            or attempt.diagnostics.error is not None
+        ):
             return False
-        key, size = attempt.claim.key, _size_of(attempt) + len(attempt.scheduler.branches) * _BRANCH_BYTES
-        if size > limits.WARM_BYTES or any(has_cleanup(code, Context) for code in attempt.scheduler.moved.values()):
+        key, size = attempt.claim.key, _estimated_size(attempt) + len(attempt.scheduler.branches) * _BRANCH_BYTES
+        if size > limits.WARM_BYTES or any(
+            has_cleanup(code, Context) for code in attempt.scheduler.suspended_code_by_branch.values()
+        ):
             return False
         # The timer gets an empty context. The loop holds even a cancelled timer for a while, and the current context
         # variables could keep an attempt alive.
         expiry = attempt.worker.loop.call_later(limits.WARM_MS / 1_000, self.evict, key, context=contextvars.Context())
-        self.copies[key] = _Copy(attempt, size, expiry)
+        self.copies[key] = _WarmCopy(attempt, size, expiry)
         self.size += size
         while len(self.copies) > limits.WARM_RUNS or self.size > limits.WARM_BYTES:
             self.evict(next(iter(self.copies)))
@@ -95,12 +101,12 @@ class WarmRuns:
         self.evict(claimed.key)
         return None
 
-    def changed(self, state: RunState, worker_key: int | None) -> None:
+    def on_run_changed(self, state: RunState, worker_key: int | None) -> None:
         """Evict the copy of a run that has ended, or that another worker has claimed."""
         if state.is_final or state.owner not in (None, worker_key):
             self.evict(state.key)
 
-    def ended(self, attempt: Attempt) -> None:
+    def on_attempt_ended(self, attempt: Attempt) -> None:
         """Evict an attempt whose code has been unwound, if it is still kept here."""
         if attempt.claim.key in self.copies and self.copies[attempt.claim.key].attempt is attempt:
             self.evict(attempt.claim.key)

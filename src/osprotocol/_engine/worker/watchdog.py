@@ -28,7 +28,7 @@ class Watchdog:
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
         self._stop = threading.Event()
-        self._reported_since = 0.0
+        self._reported_since_s = 0.0
         """The start of the stall that was reported last, which identifies that stall."""
         self._debugged_until_s = 0.0
         """Until when a debugger may have stopped the program. That time does not count as a stall."""
@@ -57,12 +57,12 @@ class Watchdog:
 
     def _check_callback(self, call: CallbackCall, limit_s: float) -> None:
         """Warn if a callback has been executing on the event loop for at least `limit_s`."""
-        if call.since_s != self._reported_since and monotonic_s() - call.since_s >= limit_s:
-            self._reported_since = call.since_s
+        if call.since_s != self._reported_since_s and monotonic_s() - call.since_s >= limit_s:
+            self._reported_since_s = call.since_s
             name = getattr(call.function, "__qualname__", type(call.function).__name__)
             message = (
                 f"callback {call.option} ({name}) has blocked the event loop for over {limit_s:g} s at "
-                f"{self._where()}; move the blocking code to a task, and start that with delay()"
+                f"{self._loop_location()}; move the blocking code to a task, and start that with delay()"
             )
             _log.warning("run %s: %s", call.run_id, message, extra={"run_id": call.run_id})
 
@@ -71,9 +71,9 @@ class Watchdog:
         stall = self._worker.stall
         branch, since_s = stall.branch, stall.since
         step = None if branch is None else branch.step
-        if branch is None or since_s == self._reported_since or monotonic_s() - since_s < limit_s:
+        if branch is None or since_s == self._reported_since_s or monotonic_s() - since_s < limit_s:
             return
-        self._reported_since = since_s
+        self._reported_since_s = since_s
         # The event loop may change the dict at any time, so this thread iterates over a copy.
         attempts = list(self._worker.attempts.values())
         attempt = next((candidate for candidate in attempts if branch in candidate.scheduler.branches.values()), None)
@@ -82,14 +82,14 @@ class Watchdog:
         step_name, _ = step or (None, None)
         culprit = f"step {step_name!r}" if step else f"code of workflow {attempt.claim.workflow.name!r}"
         message = (
-            f"{culprit} has blocked the event loop for over {limit_s:g} s at {self._where()}; "
+            f"{culprit} has blocked the event loop for over {limit_s:g} s at {self._loop_location()}; "
             f"move the blocking code to a plain 'def' step, which runs in a thread"
         )
         log_fields = {"run_id": attempt.claim.id, "workflow": attempt.claim.workflow.name, "step": step_name}
         _log.warning("run %s: %s", attempt.claim.id, message, extra=log_fields)
         attempt.claim.log("warning", message, step)
 
-    def _where(self) -> str:
+    def _loop_location(self) -> str:
         """Return the location of the code that the event loop's thread is executing."""
         return location_of_thread(self._loop_thread) or "an unknown line"
 

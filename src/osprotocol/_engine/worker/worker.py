@@ -18,7 +18,7 @@ from functools import partial
 from typing import Any
 
 from osprotocol._engine.runs.paused_runs import refill_queues
-from osprotocol._engine.runs.start import StartCommands, accept, inheriting, start_child
+from osprotocol._engine.runs.start import StartCommands, accept, start_child, with_inherited_labels
 from osprotocol._engine.worker.callbacks import Callbacks, reject_functions
 from osprotocol._engine.worker.claimer import Claimer
 from osprotocol._engine.worker.completer import Completer
@@ -41,7 +41,7 @@ from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import uses_patches
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.claim import Claim
-from osprotocol._runtime.core.driver import Stall
+from osprotocol._runtime.core.driver import LoopUsage
 from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.phases import PARKED
 from osprotocol._runtime.core.pools.process_pool import StepProcesses
@@ -72,18 +72,19 @@ class Worker:
 
     Attributes:
         key: the key of the worker's row in the table ``workers``; None until it has registered.
-        accepts: whether the worker claims runs. False before it has registered, after an eviction and during shutdown.
+        accepts_runs: whether the worker claims runs. False before it has registered, after an eviction and during
+            shutdown.
         attempts: the attempts that execute or linger, by run key.
         running: the steps that are executing.
         stall: which branch is executing on the event loop, and since when. `Watchdog` reads it.
         variables: the context variables of which each attempt gets a copy.
         stores_schedules: whether the worker stores the schedules that workflows declare.
-        rehearsals: how many replay checks that `diagnose` started are in progress. Their runs are claimed, but have no
-            attempt.
-        left: the runs that this worker leaves to others, as the number of each run's last event by run key. They match
-            only other workers' code, or an ancestor's queue is paused. An entry is removed when its run has a newer
-            event, or when the workers or the pauses change.
-        make_attempt: creates an attempt. `EarlierRuns` and the testing tools replace it to observe attempts.
+        replay_checks_in_progress: how many replay checks that `start_replay_check` started are in progress. Their runs
+            are claimed, but have no attempt.
+        skipped_event_by_run: the runs that this worker leaves to others, as the number of each run's last event by run
+            key. They match only other workers' code, or an ancestor's queue is paused. An entry is removed when its run
+            has a newer event, or when the workers or the pauses change.
+        make_attempt: creates an attempt. `EarlierRunsWarning` and the testing tools replace it to observe attempts.
         on_joined: called when the worker has registered, or has new workflows or schedules. The engine then looks for
             due timers.
         errors_by_run: the exceptions of the failures that are being committed, for their alerts.
@@ -115,18 +116,18 @@ class Worker:
         self.variables = self.tasks.variables
         self.linger_s = linger_s
         self.concurrency = concurrency
-        self.stall = Stall()
+        self.stall = LoopUsage()
         self.running = RunningSteps(writer, clock)
         self.attempts: dict[int, Attempt] = {}
         self.warm = WarmRuns(self.tasks.spawn)
         self.key: int | None = None
-        self.accepts = False
+        self.accepts_runs = False
         self._is_interrupted = False
         """Whether `set_interrupted` currently holds all attempts."""
         self.queues = queues
         self.stores_schedules = False
-        self.rehearsals = 0
-        self.left: dict[int, int] = {}
+        self.replay_checks_in_progress = 0
+        self.skipped_event_by_run: dict[int, int] = {}
         self.starts = StartCommands(writer, clock, ids)
         self.callbacks: Callbacks = Callbacks(self, self.tasks, self.serves)
         # Other objects implement these methods of `Host`. Binding them here saves a forwarding call.
@@ -144,12 +145,12 @@ class Worker:
         self.make_attempt: Callable[..., Attempt] = Attempt
         self.on_joined: Callable[[], None] = lambda: None
         self._completer = Completer(self, logs, self.callbacks, self.tasks)
-        self.errors_by_run = self._completer.errors
+        self.errors_by_run = self._completer.errors_by_run
         self._lingering: dict[Claim, Eviction] = {}
         """The attempts that only wait, and so have no slot. The one that has waited longest is first."""
         self._releasing: set[tuple[int, int]] = set()
         """The run key and epoch of each claim that `release_claim` is still trying to release."""
-        self._ended: asyncio.Event = asyncio.Event()
+        self._no_attempts_left: asyncio.Event = asyncio.Event()
         """Set when the last attempt leaves `attempts`."""
 
     @property
@@ -163,7 +164,7 @@ class Worker:
 
     # ----------------------------------------------------------------- claiming
 
-    def begin(self, claimed: list[tuple[RunState, list[Event]]]) -> None:
+    def start_attempts(self, claimed: list[tuple[RunState, list[Event]]]) -> None:
         """Start an attempt for each run whose claim is committed. Each run comes with the events its claim read."""
         for state, events in claimed:
             if state.owner != self.key:
@@ -182,7 +183,7 @@ class Worker:
                 self.claimer.on_stopped(state.key)
                 continue
             try:
-                self._begin(workflow, state, events)
+                self._start_attempt(workflow, state, events)
             except Exception as error:  # noqa: BLE001 - the other claimed runs must still begin
                 self._quarantine_unstarted(state, error)
 
@@ -195,10 +196,10 @@ class Worker:
 
     def quarantine(self, claimed: RunState, problem: str) -> None:
         """Release a claimed run whose journal is unusable, and open an attention request that holds the run."""
-        self.writer.put_quietly(lambda transaction: self.claimer.quarantine(transaction, claimed.key, problem))
+        self.writer.execute_nowait(lambda transaction: self.claimer.quarantine(transaction, claimed.key, problem))
         self.release_claim(claimed)
 
-    def _begin(self, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
+    def _start_attempt(self, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
         """Create the attempt of a claimed run, or resume its warm attempt.
 
         `events` are the whole current chapter if that is short, and otherwise only the events of the claim. The code
@@ -230,12 +231,12 @@ class Worker:
 
     def _apply_holds(self, attempt: Attempt) -> None:
         """Bring a new or warm attempt up to date with the worker's shutdown, interrupt and paused queues."""
-        if not self.accepts:
+        if not self.accepts_runs:
             attempt.barrier.hold("shutdown")
         if self._is_interrupted or "interrupt" in attempt.barrier.holds:
             attempt.barrier.set_interrupted(self._is_interrupted)
         if self.claimer.pauses or "queue" in attempt.barrier.holds:
-            self._check_pause(attempt)
+            self._update_pause_hold(attempt)
 
     async def _catch_up(self, attempt: Attempt, claimed: RunState) -> None:
         """Read the journal of an attempt, start or continue its code, and pass on the events that it missed."""
@@ -255,11 +256,11 @@ class Worker:
 
     def start_code(self, attempt: Attempt) -> None:
         """Call the workflow's function for an attempt whose journal has been read."""
-        # Imported late, because clients that execute no runs do not need it. `Backend.monitor` imports it in advance
-        # when a worker starts.
-        from osprotocol._runtime.operations.context import execute
+        # Imported late, because clients that execute no runs do not need it. `Backend.start_monitoring` imports it in
+        # advance when a worker starts.
+        from osprotocol._runtime.operations.context import execute_workflow
 
-        self.variables.copy().run(attempt.start, execute(attempt))
+        self.variables.copy().run(attempt.start, execute_workflow(attempt))
 
     # ---------------------------------------------------------- attempt lifecycle
 
@@ -267,7 +268,7 @@ class Worker:
         """Record the end of an attempt whose code returned, raised or was unwound, and free its slot."""
         # A warm attempt has already given up its claim and its slot.
         if attempt.claim.phase in PARKED:
-            self.warm.ended(attempt)
+            self.warm.on_attempt_ended(attempt)
             return
         if self.attempts.get(attempt.claim.key) is attempt:
             del self.attempts[attempt.claim.key]
@@ -275,7 +276,7 @@ class Worker:
             attempt.write_buffer.write_deferred()  # An attempt that is being unwound records nothing.
         if not attempt.claim.is_over:
             attempt.claim.move("end")
-            error = attempt.diagnostics.verdict(error)
+            error = attempt.diagnostics.final_error(error)
             if error is not None:
                 self.tasks.spawn(self._completer.end_with_error(attempt, error))
             else:
@@ -298,7 +299,7 @@ class Worker:
         """Account for an attempt that has left `attempts`. A lingering attempt has freed its slot already."""
         self.claimer.on_stopped(claim.key, has_slot=self._lingering.pop(claim, None) is None)
         if not self.attempts:
-            self._ended.set()
+            self._no_attempts_left.set()
 
     def on_attempt_idle(self, claim: Claim) -> None:
         """Free the slot of an attempt that is only waiting. If too many attempts linger, park the oldest."""
@@ -343,13 +344,13 @@ class Worker:
                 transaction.apply(state.key, command)
 
         def released(operation: Operation) -> None:
-            if isinstance(operation.error, StoreError) and self.accepts:
+            if isinstance(operation.error, StoreError) and self.accepts_runs:
                 self.loop.call_later(_RETRY_S, retry)
             else:
                 self._releasing.discard(claim)
 
         def retry() -> None:
-            if self.accepts:
+            if self.accepts_runs:
                 self.writer.put(FunctionOperation(release, released))
 
         self.writer.put(FunctionOperation(release, released))
@@ -375,9 +376,9 @@ class Worker:
         The run inherits the labels of `starter`, and the people who started `starter` count as its starters too.
         """
         starters = (*parse_policy(start.policy).starters, *parse_policy(starter.policy).starters)
-        start = inheriting(start, starter.labels)._replace(policy=with_starters(start.policy, starters))
+        start = with_inherited_labels(start, starter.labels)._replace(policy=with_starters(start.policy, starters))
         state, is_new = accept(transaction, workflow, start._replace(started_in=starter.id), workflow.run_options)
-        if is_new and not transaction.is_dry:
+        if is_new and not transaction.is_dry_run:
             self.callbacks.remember_options(state.id, workflow.run_options)
         return state.id, is_new
 
@@ -386,23 +387,23 @@ class Worker:
         if not self.serves(workflow, options.queue):
             reject_functions(options, options.queue or workflow.queue)
 
-    def diagnose(self, attempt: Attempt, difference: Difference) -> None:
+    def start_replay_check(self, attempt: Attempt, difference: Difference) -> None:
         """Start a replay check for a run whose code differs from its journal, which releases or stops the run."""
-        from osprotocol._engine.worker.mismatches import settle  # Imported late; see `start_code`.
+        from osprotocol._engine.worker.mismatches import resolve_mismatch  # Imported late; see `start_code`.
 
         async def check_replay() -> None:
             try:
-                await settle(attempt, difference)
+                await resolve_mismatch(attempt, difference)
             finally:
-                self.rehearsals -= 1
+                self.replay_checks_in_progress -= 1
 
-        self.rehearsals += 1
+        self.replay_checks_in_progress += 1
         self.tasks.spawn(check_replay())
 
     def judge_cancel(self, attempt: Attempt) -> None:
         """Call ``before_cancel`` in the background, and record whether it vetoes the cancel."""
-        attempt.eviction.set_judging("cancel", True)
-        self.tasks.spawn(self._completer.judge_cancel(attempt))
+        attempt.eviction.set_verdict_pending("cancel", True)
+        self.tasks.spawn(self._completer.consult_before_cancel(attempt))
 
     def check_timeout(self, attempt: Attempt) -> None:
         """Schedule a check of an attempt's timeout if the run is already due, as it may be when it is claimed."""
@@ -414,9 +415,9 @@ class Worker:
         """Check the timeout of a run whose timer is due. Only the worker that owns a run decides on its timeout."""
         attempt = self.attempts.get(key)
         if attempt is not None and not attempt.claim.is_over:
-            self.tasks.spawn(self._judge_timeout(attempt))
+            self.tasks.spawn(self._confirm_and_apply_timeout(attempt))
 
-    async def _judge_timeout(self, attempt: Attempt) -> None:
+    async def _confirm_and_apply_timeout(self, attempt: Attempt) -> None:
         """Apply a run's timeout, unless the run still has time once its time without a worker is discounted."""
         state = attempt.claim.state
         due_at = timeout_at(state)
@@ -424,7 +425,7 @@ class Worker:
             is_due = due_at <= self.clock.now() and await self.parent_clocks.confirm_timeout(state.key)
             if not is_due:
                 return
-        await self._completer.judge_timeout(attempt)
+        await self._completer.apply_timeout(attempt)
 
     # -------------------------------------------------------------- distribution
 
@@ -438,35 +439,35 @@ class Worker:
                 except Exception as error:  # noqa: BLE001 - the other attempts must still get their changes
                     self.errors.report(f"cannot pass a change on to run {attempt.claim.id}", error)
             elif key in self.warm.copies:
-                self.warm.changed(change.state, self.key)
-            if key in self.left and self.left[key] != change.state.event:
-                del self.left[key]
+                self.warm.on_run_changed(change.state, self.key)
+            if key in self.skipped_event_by_run and self.skipped_event_by_run[key] != change.state.event:
+                del self.skipped_event_by_run[key]
             if change.state.ready_at is not None:
                 # This includes a run that had an attempt here: the attempt has just been fenced, and any worker may
                 # claim the run.
-                self.claimer.backlog = True
-        if self.claimer.backlog:
+                self.claimer.may_have_backlog = True
+        if self.claimer.may_have_backlog:
             self.claimer.claim_more()
 
-    def obey_pauses(self) -> None:
+    def apply_pauses(self) -> None:
         """Hold the runs of paused queues and workflows, and continue the runs whose pause has ended."""
         for attempt in list(self.attempts.values()):
             was_paused = "queue" in attempt.barrier.holds
-            if self._check_pause(attempt) != was_paused:
+            if self._update_pause_hold(attempt) != was_paused:
                 attempt.pump()
         self.parent_clocks.correct_all()
-        self.left.clear()
+        self.skipped_event_by_run.clear()
         self.claimer.on_joined()
         self.tasks.spawn(self._refill_queues())
 
     async def _refill_queues(self) -> None:
         """Admit the runs that a pause kept waiting for a limit. Retry while the store fails."""
-        while self.accepts:
+        while self.accepts_runs:
             with contextlib.suppress(StoreError):  # The writer has logged the error.
                 return await refill_queues(self.writer)
             await asyncio.sleep(_RETRY_S)
 
-    def _check_pause(self, attempt: Attempt) -> bool:
+    def _update_pause_hold(self, attempt: Attempt) -> bool:
         """Hold or release an attempt according to the pauses of queues and workflows. Return whether it is held."""
         with contextlib.suppress(Unwind):  # `Unwind` means that the store has failed, and the claim is lost.
             load = partial(attempt.journal.read, self.store.loop_reader.load)
@@ -496,6 +497,6 @@ class Worker:
     async def wait_until_idle(self, timeout_s: float) -> None:
         """Wait until no attempt executes or lingers. At the timeout, return without an error."""
         if self.attempts:
-            self._ended.clear()
+            self._no_attempts_left.clear()
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._ended.wait(), timeout_s)
+                await asyncio.wait_for(self._no_attempts_left.wait(), timeout_s)

@@ -13,7 +13,7 @@ from hashlib import sha256
 
 from osprotocol._lifecycle.positions import HOSTED, group_of, host_of
 
-_MOST_INTERRUPTS = 5_000
+_MAX_INTERRUPTS = 5_000
 """If an interrupt's round times its number within that round is greater, it is not recognized, and stays a plain
 input."""
 
@@ -33,7 +33,7 @@ def _branches() -> frozenset[int]:
 
 def _calls() -> Iterator[str]:
     """Yield the text that those releases hashed for each interrupt, by round and by number within the round."""
-    for round in range(1, _MOST_INTERRUPTS + 1):
+    for round in range(1, _MAX_INTERRUPTS + 1):
         key = sha256(f'"interrupt {round}"'.encode()).hexdigest()[:16]
-        for number in range(1, _MOST_INTERRUPTS // round + 1):
+        for number in range(1, _MAX_INTERRUPTS // round + 1):
             yield f"ctx.host {key} {number}"

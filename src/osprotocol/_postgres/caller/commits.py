@@ -13,18 +13,18 @@ from typing import Final
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._lifecycle.state import RunState
-from osprotocol._postgres.connections.arrays import numbers
-from osprotocol._postgres.connections.connection import Connection, translated
+from osprotocol._postgres.connections.arrays import bigint_array
+from osprotocol._postgres.connections.connection import Connection, translating_errors
 from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._tracing.error_log import ErrorLog
 
-_SHORTEST_S, _LONGEST_S = 0.002, 0.1
+_MIN_POLL_INTERVAL_S, _MAX_POLL_INTERVAL_S = 0.002, 0.1
 """The shortest and the longest pause between two polls."""
 _IDLE_S: Final = 2.0
 """How long the thread and its connection outlive the last transaction, and how long it pauses after an error."""
 
 
-class CallerCommits:
+class CallerCommitWatcher:
     """Polls the open transactions that have started runs, and sends a notification for each that commits.
 
     The thread starts on demand and ends when it is idle. This process receives the notifications like any other.
@@ -40,7 +40,7 @@ class CallerCommits:
         self, connect: Callable[[], Connection], borrow: Callable[[Callable[[Connection], bool]], object], channel: str
     ) -> None:
         self._connect, self._borrow, self._channel = connect, borrow, channel
-        self._changed = threading.Condition()
+        self._condition = threading.Condition()
         self._runs_by_transaction: dict[int, list[RunState]] = {}
         self._thread: threading.Thread | None = None
         self._added_at = 0.0
@@ -49,70 +49,70 @@ class CallerCommits:
 
     def add(self, transaction_id: int, run: RunState) -> None:
         """Announce `run` to the workers when the transaction with this id has ended, unless the run was rolled back."""
-        with self._changed:
+        with self._condition:
             if transaction_id not in self._runs_by_transaction:
                 # Wake the thread only if it is idle or has backed off, so that a burst of starts shares its polls.
-                if not self._runs_by_transaction or self._pause_s() > _SHORTEST_S:
-                    self._changed.notify()
+                if not self._runs_by_transaction or self._poll_interval_s() > _MIN_POLL_INTERVAL_S:
+                    self._condition.notify()
                 self._added_at = monotonic_s()
             self._runs_by_transaction.setdefault(transaction_id, []).append(run)
             if self._thread is None:
-                self._thread = threading.Thread(target=self._work, name="osprotocol-caller-commits", daemon=True)
+                self._thread = threading.Thread(target=self._run, name="osprotocol-caller-commits", daemon=True)
                 self._thread.start()
 
     def close(self) -> None:
         """Poll one last time, and wait for the thread to end."""
-        with self._changed:
+        with self._condition:
             self._closing, thread = True, self._thread
-            self._changed.notify()
+            self._condition.notify()
         if thread is not None:
             thread.join()
 
-    def _work(self) -> None:
+    def _run(self) -> None:
         """Poll on the background thread until it has been idle for a while, or `close` is called."""
         connection, is_last = None, False
         while not is_last and self._wait():
             is_last = self._closing
             try:
-                if connection is None and self._borrow(self._check):
+                if connection is None and self._borrow(self._notify_committed):
                     continue
                 if connection is None or connection.is_lost:
                     connection = self._connect()
-                with translated(connection.shown):
-                    self._check(connection)
+                with translating_errors(connection.display_url):
+                    self._notify_committed(connection)
             except Exception as error:  # noqa: BLE001 - the workers' scan finds these runs
                 self._errors.report("cannot notify the workers of runs that a transaction has started", error)
-                with self._changed:
+                with self._condition:
                     self._runs_by_transaction.clear()
-                    self._changed.wait_for(lambda: self._closing, _IDLE_S)
+                    self._condition.wait_for(lambda: self._closing, _IDLE_S)
         if connection is not None:
             connection.close()
 
     def _wait(self) -> bool:
         """Wait until the next poll is due. Return False if the thread is no longer needed."""
-        with self._changed:
-            self._changed.wait_for(lambda: self._runs_by_transaction or self._closing, _IDLE_S)
+        with self._condition:
+            self._condition.wait_for(lambda: self._runs_by_transaction or self._closing, _IDLE_S)
             if not self._runs_by_transaction:
                 self._thread = None
                 return False
             if not self._closing:
-                self._changed.wait(self._pause_s())
+                self._condition.wait(self._poll_interval_s())
             return True
 
-    def _pause_s(self) -> float:
+    def _poll_interval_s(self) -> float:
         """Return the pause before the next poll: a quarter of the time since the newest transaction was added.
 
         So a short transaction is noticed quickly, and a long one is polled rarely.
         """
-        return min(max(_SHORTEST_S, (monotonic_s() - self._added_at) / 4), _LONGEST_S)
+        return min(max(_MIN_POLL_INTERVAL_S, (monotonic_s() - self._added_at) / 4), _MAX_POLL_INTERVAL_S)
 
-    def _check(self, connection: Connection) -> bool:
+    def _notify_committed(self, connection: Connection) -> bool:
         """Send a notification for the runs whose transactions have ended and committed them.
 
         Always returns True, so that the result of `borrow` shows whether this method was called.
         """
-        ended_transactions = connection.rows("ended_transactions", (numbers(list(self._runs_by_transaction)),))
-        with self._changed:
+        ended_transactions = connection.rows("ended_transactions", (bigint_array(list(self._runs_by_transaction)),))
+        with self._condition:
             run_by_key = {
                 run.key: run
                 for (transaction_id,) in ended_transactions
@@ -120,8 +120,8 @@ class CallerCommits:
             }
         payload = NotifyPayload()
         # A run that was rolled back, perhaps only to a savepoint, has no events and so is left out.
-        for key, _ in connection.rows("latest_events", (numbers(list(run_by_key)),)) if ended_transactions else ():
-            payload.note(run_by_key[key], 1)
-        if payload.first_by_run:
+        for key, _ in connection.rows("latest_events", (bigint_array(list(run_by_key)),)) if ended_transactions else ():
+            payload.add_changed_run(run_by_key[key], 1)
+        if payload.first_event_by_run:
             connection.rows("ring", (self._channel, list(payload.texts())))
         return True

@@ -18,13 +18,13 @@ from osprotocol._postgres.caller.transaction import execute_on
 from osprotocol._store.queries import read_queries
 from osprotocol.errors import EngineError
 
-Status = Literal["in progress", "committed", "aborted"]
+CommitStatus = Literal["in progress", "committed", "aborted"]
 _SQL = read_queries("_postgres", "start.sql")
 _CONNECT_TIMEOUT_S = 10
 
 
-def read_position(connection: Any) -> Any:
-    """Identify the current transaction of `connection`, as a text for `Server.transaction_at`.
+def read_transaction_ids(connection: Any) -> Any:
+    """Identify the current transaction of `connection`, as a text for `CallerServer.transaction_from_ids`.
 
     The text has the server's start time, the id of the top-level transaction, and the id of its innermost
     subtransaction. For an async connection, an awaitable of the text is returned.
@@ -39,7 +39,7 @@ def parameters_of(driver_connection: Any) -> dict[str, Any]:
     return explicit_parameters | {name: getattr(info, name) for name in ("host", "port", "dbname", "user", "password")}
 
 
-class Server:
+class CallerServer:
     """Queries the status of transactions on the application's server, from any thread.
 
     Its connection is open only while a queried transaction is in progress, so that it never keeps a test from dropping
@@ -52,8 +52,8 @@ class Server:
         self._connection: psycopg.Connection | None = None
         self._in_progress: set[int] = set()
 
-    def transaction_at(self, ids: str | bytes) -> ServerTransaction:
-        """Return a handle on the transaction that `ids`, a result of `read_position`, identifies.
+    def transaction_from_ids(self, ids: str | bytes) -> ServerTransaction:
+        """Return a handle on the transaction that `ids`, a result of `read_transaction_ids`, identifies.
 
         Raises:
             EngineError: the status of the transaction cannot be queried.
@@ -63,7 +63,7 @@ class Server:
         transaction.status()  # Query once, so that the start itself fails if a second connection is impossible.
         return transaction
 
-    def status_of(self, transaction_id: int, server_started_at: str) -> Status:
+    def status_of(self, transaction_id: int, server_started_at: str) -> CommitStatus:
         """Return the status of a transaction or subtransaction.
 
         Raises:
@@ -80,21 +80,21 @@ class Server:
                 if not self._in_progress:
                     self._disconnect()
 
-    def _read_status(self, transaction_id: int, server_started_at: str) -> Status:
+    def _read_status(self, transaction_id: int, server_started_at: str) -> CommitStatus:
         try:
             if self._connection is None or self._connection.closed:
                 self._connection = psycopg.connect(autocommit=True, prepare_threshold=None, **self._parameters)
-            status: Status | None
+            status: CommitStatus | None
             [(status,)] = self._connection.execute(
                 _SQL["status"], {"id": transaction_id, "started_at": server_started_at}
             )
         except psycopg.Error as error:
-            raise self._unknown(f"a second connection to it failed ({str(error).strip()})") from error
+            raise self._unknown_status_error(f"a second connection to it failed ({str(error).strip()})") from error
         if status is None:
-            raise self._unknown("a second connection led to another server, or this one has restarted")
+            raise self._unknown_status_error("a second connection led to another server, or this one has restarted")
         return status
 
-    def _unknown(self, reason: str) -> EngineError:
+    def _unknown_status_error(self, reason: str) -> EngineError:
         """Return the error to raise when the status of a transaction cannot be determined."""
         problem = f"the test client cannot tell whether your transaction commits, because {reason}"
         advice = "allow that connection, or test with connect(url)"
@@ -118,17 +118,17 @@ class ServerTransaction:
         identity: equal for all subtransactions of one top-level transaction.
     """
 
-    def __init__(self, server: Server, server_started_at: str, top_level_id: int, subtransaction_id: int) -> None:
+    def __init__(self, server: CallerServer, server_started_at: str, top_level_id: int, subtransaction_id: int) -> None:
         self.identity: object = (server_started_at, top_level_id)
-        self._server, self._started_at, self._id = server, server_started_at, subtransaction_id
-        self._status: Status = "in progress"
+        self._server, self._server_started_at, self._id = server, server_started_at, subtransaction_id
+        self._status: CommitStatus = "in progress"
 
-    def status(self) -> Status:
+    def status(self) -> CommitStatus:
         """Return the current status. The server is queried only until the transaction has ended.
 
         Raises:
             EngineError: the status cannot be queried.
         """
         if self._status == "in progress":
-            self._status = self._server.status_of(self._id, self._started_at)
+            self._status = self._server.status_of(self._id, self._server_started_at)
         return self._status

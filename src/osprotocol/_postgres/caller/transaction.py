@@ -19,12 +19,12 @@ import psycopg
 from psycopg.pq import TransactionStatus
 from psycopg.rows import tuple_row
 
-from osprotocol._engine.runs.admission import SIDE
+from osprotocol._engine.runs.admission import SIDE_QUEUE_SUFFIX
 from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.policy import Quota, parse_policy, with_starters
 from osprotocol._lifecycle.state import RUN_COLUMNS, Decision, Event, RunState, row_of
-from osprotocol._postgres.caller.commits import CallerCommits
+from osprotocol._postgres.caller.commits import CallerCommitWatcher
 from osprotocol._postgres.caller.kinds import call_as_caller, kind_of, usable_kind_of
 from osprotocol._store.queries import read_queries, scalar
 from osprotocol._store.reader_pool import ReaderPool
@@ -32,7 +32,7 @@ from osprotocol._store.rows import checksum
 
 _SQL = read_queries("_postgres", "start.sql")
 _EVENT_COLUMNS = ("run", *Event._fields, "checksum")
-_FINISH_S = 1.0
+_INTERRUPT_TIMEOUT_S = 1.0
 """How long an interrupted statement gets to finish by itself, and then how long its cancellation may take."""
 
 Query = Callable[[str, Mapping[str, str]], Awaitable[Any]]
@@ -72,13 +72,13 @@ def execute_on(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
 def _on_psycopg(connection: psycopg.Connection, sql: str, values: Mapping[str, str]) -> Any:
     # Create the cursor explicitly, because the connection's default may return other row types or take other
     # placeholders.
-    with _kept_usable(connection):
-        return _first(psycopg.Cursor(connection, row_factory=tuple_row).execute(sql, values).fetchone())
+    with _recover_from_interrupt(connection):
+        return _first_value(psycopg.Cursor(connection, row_factory=tuple_row).execute(sql, values).fetchone())
 
 
 async def _on_async_psycopg(connection: psycopg.AsyncConnection, sql: str, values: Mapping[str, str]) -> Any:
     cursor = await psycopg.AsyncCursor(connection, row_factory=tuple_row).execute(sql, values)
-    return _first(await cursor.fetchone())
+    return _first_value(await cursor.fetchone())
 
 
 def _on_sqlalchemy(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
@@ -93,13 +93,13 @@ def _on_sqlalchemy(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
 
 def _on_django(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
     """Execute SQL through Django's cursor, which works with psycopg2 as well."""
-    with connection.cursor() as cursor, _kept_usable(connection.connection):
+    with connection.cursor() as cursor, _recover_from_interrupt(connection.connection):
         cursor.execute(sql, values)
-        return _first(cursor.fetchone())
+        return _first_value(cursor.fetchone())
 
 
 @contextmanager
-def _kept_usable(connection: object) -> Iterator[None]:
+def _recover_from_interrupt(connection: object) -> Iterator[None]:
     """Keep a connection usable if a signal handler raises an exception in the middle of a statement.
 
     psycopg 3 cleans up only after Ctrl-C. After any other exception it leaves the statement active, and rejects all
@@ -119,7 +119,7 @@ def _end_statement(connection: psycopg.Connection) -> None:
         # Try waiting first, because a cancel would fail the caller's transaction.
         if _discard_results(connection.pgconn):
             return
-        connection.cancel_safe(timeout=_FINISH_S)
+        connection.cancel_safe(timeout=_INTERRUPT_TIMEOUT_S)
         if not _discard_results(connection.pgconn):
             connection.close()
     # The caller must get the signal handler's exception. Its next statement reports the lost connection.
@@ -135,13 +135,13 @@ def _discard_results(pgconn: psycopg.pq.abc.PGconn) -> bool:
             continue
         poller = select.poll()
         poller.register(pgconn.socket, select.POLLIN | (select.POLLOUT if pgconn.flush() else 0))
-        if not poller.poll(1_000 * _FINISH_S):
+        if not poller.poll(1_000 * _INTERRUPT_TIMEOUT_S):
             return False
         pgconn.consume_input()
     return True
 
 
-def _first(row: tuple[Any, ...] | None) -> Any:
+def _first_value(row: tuple[Any, ...] | None) -> Any:
     return None if row is None else scalar([row])
 
 
@@ -156,7 +156,7 @@ async def can_store_on(connection: Any, schema: str, readers: ReaderPool) -> boo
     return await query("identity", {}) == our_identity and bool(await query("may_start", {"given": schema}))
 
 
-async def store_start(query: Query, decision: Decision, commits: CallerCommits) -> RunState | None:
+async def store_start(query: Query, decision: Decision, commits: CallerCommitWatcher) -> RunState | None:
     """Insert the run and events of a decided start, and have the workers notified after the caller has committed.
 
     Returns the state of the run. If a run with the same id exists, nothing is inserted, and the returned state has that
@@ -166,28 +166,30 @@ async def store_start(query: Query, decision: Decision, commits: CallerCommits) 
     events = [(state.key, *event, checksum(state.key, event)) for event in decision.events]
     # json.dumps produces ASCII, which every client_encoding can carry. We must not change the caller's settings.
     values = {
-        "run": json.dumps({name: _plain(value) for name, value in zip(RUN_COLUMNS, row_of(state), strict=True)}),
+        "run": json.dumps(
+            {name: _to_column_value(value) for name, value in zip(RUN_COLUMNS, row_of(state), strict=True)}
+        ),
         "events": json.dumps([dict(zip(_EVENT_COLUMNS, event, strict=True)) for event in events]),
     }
     if (transaction_id := await query("start", values)) is not None:
         commits.add(int(transaction_id), state)
         return state
-    existing = _key_and_text(await query("known", {"id": json.dumps([state.id])}))
+    existing = _split_key_and_text(await query("known", {"id": json.dumps([state.id])}))
     if existing is None:
         return None
     key, input_digest = existing
-    return state.but(key=key, input_digest=input_digest)
+    return state.replace(key=key, input_digest=input_digest)
 
 
 async def find_joined(query: Query, start: Start, quota: Quota, now: int) -> tuple[int, str] | None:
     """Return the key and id of the run that a start with ``when_full="join"`` joins; None if it must start a run."""
     # "line" is the stored name for the queue of a limit, and "side" is the name of its side queue.
-    arguments = {"line": start.line, "side": f"{start.line}{SIDE}", "workflow": start.workflow, "now": now}
+    arguments = {"line": start.line, "side": f"{start.line}{SIDE_QUEUE_SUFFIX}", "workflow": start.workflow, "now": now}
     limits = {"runs": quota.runs, "starts": quota.starts, "since": now - quota.per_ms * US_PER_MS}
-    return _key_and_text(await query("joined", {"given": json.dumps(arguments | limits)}))
+    return _split_key_and_text(await query("joined", {"given": json.dumps(arguments | limits)}))
 
 
-def _key_and_text(joined_text: str | bytes | None) -> tuple[int, str] | None:
+def _split_key_and_text(joined_text: str | bytes | None) -> tuple[int, str] | None:
     """Split a query's result of the form ``"KEY TEXT"`` into the integer and the text. None stays None."""
     if joined_text is None:
         return None
@@ -209,6 +211,6 @@ async def add_starters(query: Query, key: int, names: tuple[str, ...]) -> None:
             await query("set_policy", {"given": json.dumps([key, new_policy])})
 
 
-def _plain(value: Any) -> Any:
+def _to_column_value(value: Any) -> Any:
     """Convert a boolean to 0 or 1, as our tables store it. Other values are returned unchanged."""
     return int(value) if isinstance(value, bool) else value

@@ -20,55 +20,55 @@ from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._postgres.changes.change_queue import ChangeQueue
 from osprotocol._postgres.changes.wakeup import CallerWakeup
 from osprotocol._postgres.commits.transaction import PostgresTransaction
-from osprotocol._postgres.connections.arrays import numbers
+from osprotocol._postgres.connections.arrays import bigint_array
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.connections.replication import Replication
-from osprotocol._postgres.new_runs import NewRuns
+from osprotocol._postgres.new_runs import NewRunPredictor
 from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.reads.reader import with_requests
 from osprotocol._postgres.reads.watermark import Horizon, Watermark
 from osprotocol._store.counters import StoreCounters
 from osprotocol._store.interface import ChangeFilter
 from osprotocol._store.owned_runs import OwnedRuns
-from osprotocol._store.pending_work import PendingWork
+from osprotocol._store.pending_work import WorkHints
 from osprotocol._store.reader import Need
 from osprotocol._store.rows import event_of_row
 from osprotocol._store.transaction import Change
 from osprotocol._store.worker_status import WorkerStatusCheck
 
-_MAX_REMEMBERED: Final = 100_000
+_MAX_SEEN_RUNS: Final = 100_000
 """For how many runs the last seen event is remembered. Beyond that, the least recently changed are forgotten."""
-_MAX_ANNOUNCED: Final = 10_000
+_MAX_ANNOUNCED_RUNS: Final = 10_000
 """For how many runs the last announced event is remembered."""
 
 
-class _Work(NamedTuple):
+class _AnnouncedWork(NamedTuple):
     """The work that the commits of other processes leave for this process's worker.
 
     Attributes:
-        ready: roughly how many runs have become ready. After a scan, this only says whether any run is ready.
+        ready_count: roughly how many runs have become ready. After a scan, this only says whether any run is ready.
         due_at: when the earliest timer is due; None if there is none.
         may_affect_workers: whether the worker must read its own status and the pauses again.
     """
 
-    ready: int
+    ready_count: int
     due_at: int | None
     may_affect_workers: bool
 
-    def estimated_from(self, new_runs: int) -> _Work:
+    def with_estimated_count(self, new_runs: int) -> _AnnouncedWork:
         """Return a copy whose ready count is the number of new runs in a scan, provided that any run is ready."""
-        return self._replace(ready=max(1, new_runs)) if self.ready else self
+        return self._replace(ready_count=max(1, new_runs)) if self.ready_count else self
 
 
-def _work_for_us(connection: Connection, payload: NotifyPayload | None, *, is_served: bool) -> _Work:
+def _find_work(connection: Connection, payload: NotifyPayload | None, *, is_served: bool) -> _AnnouncedWork:
     """Return the work that a notification announces, or query the database for work if `payload` is None.
 
     `is_served` says whether this worker may execute any of the announced runs. If not, they do not count as ready.
     """
     if payload is None:
         ready, due_at = connection.rows("work_left")[0]
-        return _Work(ready, due_at, may_affect_workers=True)
-    return _Work(payload.ready if is_served else 0, payload.due_at, payload.has_workers)
+        return _AnnouncedWork(ready, due_at, may_affect_workers=True)
+    return _AnnouncedWork(payload.ready_count if is_served else 0, payload.due_at, payload.has_worker_changes)
 
 
 def _may_concern(payload: NotifyPayload | None, workflows: Iterable[str] | None) -> bool:
@@ -80,7 +80,7 @@ class Follower(ABC):
     """The base class of the store, which tracks the last seen event of each run and queues the later ones.
 
     Its methods run on the listener's thread, unless they say otherwise. The `Store` protocol describes `owned`,
-    `pending_work`, `worker_status_check`, `counters` and `change_filter`.
+    `work_hints`, `worker_status_check`, `counters` and `change_filter`.
 
     Attributes:
         lock: held during a commit, and while the changes of other processes are queued.
@@ -93,12 +93,12 @@ class Follower(ABC):
     def __init__(self) -> None:
         self.lock = threading.Lock()
         self.owned = OwnedRuns()
-        self.pending_work = PendingWork()
+        self.work_hints = WorkHints()
         self.worker_status_check = WorkerStatusCheck()
         self.counters = StoreCounters()
         self.change_filter = ChangeFilter()
         self.signal_by_run: dict[int, weakref.ref[CallerWakeup]] = {}
-        self._new_runs = NewRuns()
+        self._new_run_predictor = NewRunPredictor()
         # Runs whose earlier notifications may have been ignored, because they were not watched then. The store's
         # `watch` adds them, and the next scan reads and removes them.
         self._newly_watched: set[int] = set()
@@ -114,11 +114,11 @@ class Follower(ABC):
         self._newest_seen = 0, 0  # (run key, event number), or zeros if unknown or possibly deleted
         self._newest_written = 0, 0, 0  # (run key, event number, instant) of the last event this process wrote
         # Where the last scan of the journal ended.
-        self._scanned = self.watermark.horizon
+        self._scan_horizon = self.watermark.horizon
         # Whether the listener has rested, and so has missed notifications, since the last scan.
         self._has_rested = False
         # The new runs that the previous scan has counted.
-        self._counted: set[int] = set()
+        self._counted_new_runs: set[int] = set()
 
     @abstractmethod
     def follow(self) -> None:
@@ -134,17 +134,17 @@ class Follower(ABC):
         """
         failovers_before = self.counters.failovers
         scan_horizon, first_event_by_run = (
-            self._missed(connection) if payload is None else (self._scanned, payload.first_by_run)
+            self._scan_journal(connection) if payload is None else (self._scan_horizon, payload.first_event_by_run)
         )
         has_deleted = payload is not None and payload.has_deleted
         if has_deleted:
             self._newest_seen = 0, 0  # That run may be among the deleted ones.
-        self._signal_threads(first_event_by_run)
+        self._wake_blocking_callers(first_event_by_run)
         # This comes before the check of what is watched. A run that is watched too late for that check is then caught
         # by `missed_notification`.
         self._note_announced(first_event_by_run)
         if not self.change_filter.is_interested():
-            self._scanned = scan_horizon
+            self._scan_horizon = scan_horizon
             if has_deleted:
                 self.counters.count_deletion()
             self.counters.count_external_commit()
@@ -152,12 +152,12 @@ class Follower(ABC):
 
         is_served = _may_concern(payload, self.change_filter.workflows())
         may_have_callbacks = _may_concern(payload, self.change_filter.workflows(with_callbacks=True))
-        watched = self._watched_among(set(first_event_by_run), may_have_callbacks=may_have_callbacks)
+        watched = self._filter_watched(set(first_event_by_run), may_have_callbacks=may_have_callbacks)
         if not watched and self._leaves_worker_idle(connection, payload):
             self.counters.count_external_commit()
             return
         state_by_run, events_by_run = self._read_since(connection, self._last_seen(watched, first_event_by_run))
-        work = _work_for_us(connection, payload, is_served=is_served)
+        work = _find_work(connection, payload, is_served=is_served)
         if watched and self._is_waiting_client():
             self.follow()
 
@@ -165,14 +165,14 @@ class Follower(ABC):
             if self.counters.failovers != failovers_before:
                 return  # The new server may lack these changes. The next scan finds those that it has.
             if payload is None and is_polling:  # No notification has brought a count of ready runs.
-                work = work.estimated_from(self._count_new(first_event_by_run))
+                work = work.with_estimated_count(self._count_new(first_event_by_run))
             for key, state in state_by_run.items():
                 self._queue_change(state, events_by_run.get(key, []))
             self._add_work(work, payload)
             # A watched run without a row has been deleted too.
             if has_deleted or len(state_by_run) < len(watched):
                 self.counters.count_deletion()
-        self._scanned = scan_horizon
+        self._scan_horizon = scan_horizon
         self.wake_readers()
 
     def _leaves_worker_idle(self, connection: Connection, payload: NotifyPayload | None) -> bool:
@@ -183,16 +183,16 @@ class Follower(ABC):
         """
         if payload is None or not self.change_filter.may_lag():
             return False
-        if payload.has_workers or payload.has_deleted or payload.due_at is not None:
+        if payload.has_worker_changes or payload.has_deleted or payload.due_at is not None:
             return False
-        return not (payload.ready and connection.rows("any_ready"))
+        return not (payload.ready_count and connection.rows("any_ready"))
 
     def _note_announced(self, first_event_by_run: dict[int, int]) -> None:
         """Remember the announced events for `missed_notification`, and drop the older half if there are too many."""
         announced = self._announced_event_by_run
         announced.update(first_event_by_run)
-        if len(announced) > _MAX_ANNOUNCED:
-            self._announced_event_by_run = dict(list(announced.items())[-_MAX_ANNOUNCED // 2 :])
+        if len(announced) > _MAX_ANNOUNCED_RUNS:
+            self._announced_event_by_run = dict(list(announced.items())[-_MAX_ANNOUNCED_RUNS // 2 :])
 
     def missed_notification(self, key: int) -> NotifyPayload | None:
         """Return a notification for the unseen events that were announced before a run was watched; None if none were.
@@ -208,7 +208,7 @@ class Follower(ABC):
         """Return whether this process has no worker, and something in it waits for changes."""
         return self.owned.worker_key is None and self.change_filter.is_waiting()
 
-    def _signal_threads(self, runs: Iterable[int]) -> None:
+    def _wake_blocking_callers(self, runs: Iterable[int]) -> None:
         """Wake the blocking callers that wait for any of the runs with these keys."""
         if not self.signal_by_run:
             return
@@ -221,12 +221,12 @@ class Follower(ABC):
         """Return the event number after which to read each run. An unknown run is read from its first new event on."""
         return {key: self._seen_event_by_run.get(key, first_event_by_run[key] - 1) for key in runs}
 
-    def _add_work(self, work: _Work, payload: NotifyPayload | None) -> None:
+    def _add_work(self, work: _AnnouncedWork, payload: NotifyPayload | None) -> None:
         """Report ready runs and timers to the worker, with a predicted state if the payload announces one new run."""
-        if work.ready:
-            predicted = None if payload is None else self._new_runs.predict(payload)
-            self.pending_work.add_ready(work.ready, predicted)
-        self.pending_work.add_timer(work.due_at)
+        if work.ready_count:
+            predicted = None if payload is None else self._new_run_predictor.predict(payload)
+            self.work_hints.add_ready(work.ready_count, predicted)
+        self.work_hints.add_timer(work.due_at)
         if work.may_affect_workers:
             self.worker_status_check.request()
 
@@ -235,21 +235,21 @@ class Follower(ABC):
 
         Consecutive scans may overlap, and a worker has already counted the runs that its own process started.
         """
-        counted_before, self._counted = (
-            self._counted,
+        counted_before, self._counted_new_runs = (
+            self._counted_new_runs,
             {run for run, first_event in first_event_by_run.items() if first_event == 1},
         )
-        return sum(run not in self._seen_event_by_run for run in self._counted - counted_before)
+        return sum(run not in self._seen_event_by_run for run in self._counted_new_runs - counted_before)
 
-    def _watched_among(self, runs: set[int], *, may_have_callbacks: bool) -> set[int]:
+    def _filter_watched(self, runs: set[int], *, may_have_callbacks: bool) -> set[int]:
         """Return those of `runs` that the worker owns, or whose changes the engine needs."""
-        return self.change_filter.watched_among(runs, may_have_callbacks) | self.owned.among(runs)
+        return self.change_filter.filter_watched(runs, may_have_callbacks) | self.owned.filter_cached(runs)
 
     def _skip_journal(self, connection: Connection) -> None:
         """Make the next scan begin at the current end of the journal. The store also calls this when it opens."""
         self.watermark.advance(connection)
         horizon = self.watermark.horizon
-        self._scanned = horizon.above(horizon.last)
+        self._scan_horizon = horizon.with_min_floor(horizon.last_id)
 
     def _read_since(
         self, connection: Connection, last_seen_by_run: dict[int, int]
@@ -261,15 +261,15 @@ class Follower(ABC):
         """
         if not last_seen_by_run:
             return {}, {}
-        keys = numbers(list(last_seen_by_run))
+        keys = bigint_array(list(last_seen_by_run))
         needs: list[Need] = [("states", (keys,)), ("requests_of_runs", (keys,))]
-        needs.append(("events_beyond", (keys, numbers([*last_seen_by_run.values()]))))
+        needs.append(("events_beyond", (keys, bigint_array([*last_seen_by_run.values()]))))
         # The code of an owned run would next read the answers to its closed requests, so they are added to its state.
         if owned_keys := [key for key in last_seen_by_run if key in self.owned]:
             needs.append(
                 (
                     "requests_closed_beyond",
-                    (numbers(owned_keys), numbers([last_seen_by_run[key] for key in owned_keys])),
+                    (bigint_array(owned_keys), bigint_array([last_seen_by_run[key] for key in owned_keys])),
                 )
             )
         runs, requests, events, *closed_requests = connection.rows_of_all(needs)
@@ -279,12 +279,12 @@ class Follower(ABC):
             # Each query has its own snapshot, so a request may have been closed after the state was read.
             if (state := states.get(request.run)) is not None and closing_event <= state.event:
                 request_by_key = {loaded_request.key: loaded_request for loaded_request in (request, *state.requests)}
-                states[state.key] = state.but(requests=tuple(request_by_key[key] for key in sorted(request_by_key)))
+                states[state.key] = state.replace(requests=tuple(request_by_key[key] for key in sorted(request_by_key)))
         if events:
-            self._replication.confirm(connection)
-        return states, _by_run(events)
+            self._replication.wait_until_durable(connection)
+        return states, _group_events_by_run(events)
 
-    def _missed(self, connection: Connection) -> tuple[Horizon, dict[int, int]]:
+    def _scan_journal(self, connection: Connection) -> tuple[Horizon, dict[int, int]]:
         """Scan the journal for changes that this process has not seen.
 
         Returns where the scan ended, and for the key of each changed run the number of its first new event.
@@ -297,11 +297,11 @@ class Follower(ABC):
                 signal.set()
         else:
             self.watermark.advance(connection)
-        horizon = self.watermark.horizon.above(self._scanned.settled)
-        rows = connection.rows("runs_changed_after", (self._scanned.unchanged_until(horizon),))
+        horizon = self.watermark.horizon.with_min_floor(self._scan_horizon.settled_id)
+        rows = connection.rows("runs_changed_after", (self._scan_horizon.unchanged_until(horizon),))
         newly_watched = self._newly_watched.copy()  # Their notifications may have come before they were watched.
-        if watched := self._watched_among(newly_watched, may_have_callbacks=False):
-            latest = connection.rows("latest_events", (numbers(list(watched)),))
+        if watched := self._filter_watched(newly_watched, may_have_callbacks=False):
+            latest = connection.rows("latest_events", (bigint_array(list(watched)),))
             # The scan's rows come last, so that they win if a run is in both lists.
             rows = [(run, last_event, last_event) for run, last_event in latest] + rows
         self._newly_watched -= newly_watched
@@ -320,7 +320,7 @@ class Follower(ABC):
         if not new_events:
             return
         self.change_queue.add(state.key, Change(state, new_events))
-        self._remember(state)
+        self._mark_seen(state)
         self.owned.refresh(state.key, state)
 
     def wake_readers(self) -> None:
@@ -328,7 +328,7 @@ class Follower(ABC):
         self.counters.count_external_commit()
         self.change_queue.notify()
 
-    def last_event(self, key: int, timeout_s: float, connection: Connection) -> Event | None:
+    def read_last_event(self, key: int, timeout_s: float, connection: Connection) -> Event | None:
         """Return the newest event of a run, once it is durable; None if the run does not exist.
 
         Blocking callers use this on their own threads. If the server is silent for `timeout_s`, the connection is
@@ -336,17 +336,17 @@ class Follower(ABC):
         """
         with connection.timeout(timeout_s):
             rows = connection.rows("newest_of_run", (key,))
-            self._replication.confirm(connection)
+            self._replication.wait_until_durable(connection)
         return event_of_row(rows[0]) if rows else None
 
-    def _remember(self, state: RunState) -> None:
+    def _mark_seen(self, state: RunState) -> None:
         """Record that this process has seen a run up to its current event. Commits call this too."""
         # Removing the entry first moves it to the end of the dict, so that the oldest entries are evicted first.
         self._seen_event_by_run.pop(state.key, None)
         self._seen_event_by_run[state.key] = state.event
         self._newest_seen = state.key, state.event
-        if len(self._seen_event_by_run) > _MAX_REMEMBERED:
-            for key in list(self._seen_event_by_run)[: _MAX_REMEMBERED // 10]:
+        if len(self._seen_event_by_run) > _MAX_SEEN_RUNS:
+            for key in list(self._seen_event_by_run)[: _MAX_SEEN_RUNS // 10]:
                 self._seen_event_by_run.pop(key, None)
 
     def _read_gaps(self, connection: Connection, transaction: PostgresTransaction) -> dict[int, Change]:
@@ -357,14 +357,14 @@ class Follower(ABC):
         thread.
         """
         # A change without events, such as a repeated vote, also counts, because it may have read a newer state.
-        first_event_by_run = {run.state.key: run.state.event - len(run.events) + 1 for run in transaction.altered}
+        first_event_by_run = {run.state.key: run.state.event - len(run.events) + 1 for run in transaction.dirty_runs}
         last_seen_by_run = {
             key: self._seen_event_by_run[key]
             for key, first_event in first_event_by_run.items()
             if self._seen_event_by_run.get(key, first_event) < first_event - 1
         }
         watched_with_gaps = (
-            self._watched_among(set(last_seen_by_run), may_have_callbacks=True) if last_seen_by_run else set[int]()
+            self._filter_watched(set(last_seen_by_run), may_have_callbacks=True) if last_seen_by_run else set[int]()
         )
         rows = (
             connection.rows(
@@ -374,11 +374,11 @@ class Follower(ABC):
             else []
         )
         if unseen := self._unseen_with_callbacks(transaction):
-            rows = [*rows, *connection.rows("events_since_scan", (numbers(unseen), self._scanned.settled))]
+            rows = [*rows, *connection.rows("events_since_scan", (bigint_array(unseen), self._scan_horizon.settled_id))]
         return {
             key: Change(before, [event for event in events if event.number < first_event_by_run[key]])
-            for key, events in _by_run(rows).items()
-            if (before := transaction.before(key)) is not None
+            for key, events in _group_events_by_run(rows).items()
+            if (before := transaction.loaded_state(key)) is not None
         }
 
     def _unseen_with_callbacks(self, transaction: PostgresTransaction) -> list[int]:
@@ -388,13 +388,13 @@ class Follower(ABC):
         """
         # These are the names of the workflows and queues that may have callbacks here. None means all.
         lanes = () if self.owned.worker_key is None else self.change_filter.workflows(with_callbacks=True)
-        if lanes == () or transaction.predicted is not None:
+        if lanes == () or transaction.predicted_key is not None:
             return []
-        stored = (run.state for run in transaction.altered if not run.is_new)
+        stored = (run.state for run in transaction.dirty_runs if not run.is_new)
         unseen = (state for state in stored if state.key not in self._seen_event_by_run)
         return [state.key for state in unseen if lanes is None or (state.queue or state.workflow) in lanes]
 
-    def _is_behind(self, connection: Connection) -> bool:
+    def _server_is_behind(self, connection: Connection) -> bool:
         """Return whether a server lacks the newest event that this process has seen. Any thread may call this.
 
         That suggests a former primary, or a failover that lost commits. It is also True if the run was deleted
@@ -409,11 +409,11 @@ class Follower(ABC):
         `Failover` calls this with the first connection to the new server, on whichever thread opened it.
         """
         # Move the id sequence past the ids that this process has seen, so that the cursors it gave out stay valid.
-        connection.rows("skip_event_ids", (self.watermark.horizon.last,))
+        connection.rows("skip_event_ids", (self.watermark.horizon.last_id,))
         seen_event_by_run = self._seen_event_by_run.copy()
         last_event_by_lossy_run = {
             run: last
-            for run, last in connection.rows("latest_events", (numbers(list(seen_event_by_run)),))
+            for run, last in connection.rows("latest_events", (bigint_array(list(seen_event_by_run)),))
             if last < seen_event_by_run[run]
         }
         self._seen_event_by_run.update(last_event_by_lossy_run)
@@ -427,7 +427,7 @@ class Follower(ABC):
         self.wake_readers()
 
 
-def _by_run(rows: list[tuple[Any, ...]]) -> dict[int, list[Event]]:
+def _group_events_by_run(rows: list[tuple[Any, ...]]) -> dict[int, list[Event]]:
     """Group rows, each of a run's key and the columns of an event, into lists of events by key."""
     events: dict[int, list[Event]] = {}
     for run, *columns in rows:

@@ -14,24 +14,24 @@ from typing import Final, NamedTuple
 
 from osprotocol._foundation.clock import Clock, monotonic_s
 from osprotocol._postgres.clock import ServerClock
-from osprotocol._postgres.connections.arrays import numbers
+from osprotocol._postgres.connections.arrays import bigint_array
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.connections.replication import Replication
 from osprotocol._runtime.versions import silent_since
 
-BEAT_S: Final = 1.5
+HEARTBEAT_INTERVAL_S: Final = 1.5
 """The interval between two heartbeats."""
 SILENT_S: Final = 10.0
 """A worker whose counter does not change for this long counts as dead."""
-_LATE_S: Final = SILENT_S / 2
+_LATE_AFTER_S: Final = SILENT_S / 2
 """A process that has sent no heartbeat for this long checks before each effect that it still owns the run."""
 GONE: Final = 0
 """The value that a worker writes to its counter when it leaves. It counts as dead at once."""
 EXITING: Final = -1
 """The value that a worker writes to its counter if its steps keep executing until its process exits."""
-_EXIT_S: Final = 1.0
+_EXIT_GRACE_S: Final = 1.0
 """How long an `EXITING` worker still counts as alive, so that its process has time to exit."""
-_SILENT_S_BY_COUNT: Final = {GONE: 0.0, EXITING: _EXIT_S}
+_SILENT_S_BY_COUNT: Final = {GONE: 0.0, EXITING: _EXIT_GRACE_S}
 
 
 class _WorkerRow(NamedTuple):
@@ -57,7 +57,7 @@ class _Observation(NamedTuple):
     since_s: float  # on this process's monotonic clock
 
 
-class _Description(NamedTuple):
+class _WorkerSummary(NamedTuple):
     """The facts about a worker whose change increments `Heartbeat.revision`."""
 
     key: int
@@ -73,7 +73,7 @@ class Heartbeat:
 
     Attributes:
         revision: incremented by each heartbeat that finds changed or dead workers, or runs whose owner is gone.
-        beaten_at: when the last successful heartbeat began, on the monotonic clock.
+        last_sent_at: when the last successful heartbeat began, on the monotonic clock.
         on_leaving: called when a worker of this process leaves. The listener sets it, to send a heartbeat at once.
     """
 
@@ -82,23 +82,23 @@ class Heartbeat:
     def __init__(self, replication: Replication) -> None:
         self._replication = replication
         self._lock = threading.Lock()
-        self._own: set[int] = set()
+        self._own_workers: set[int] = set()
         # For each worker of this process that has left, the value that the next heartbeat writes to its counter.
-        self._leaving: dict[int, int] = {}
-        self._seen: dict[int, _Observation] = {}
+        self._final_count_by_worker: dict[int, int] = {}
+        self._observation_by_worker: dict[int, _Observation] = {}
         # The workers whose counters grew between the last two observations.
         self._beating: set[int] = set()
-        self._described: list[_Description] = []
+        self._summaries: list[_WorkerSummary] = []
         self.revision = 0
         self._observed_at = -SILENT_S
-        self.beaten_at = monotonic_s()
+        self.last_sent_at = monotonic_s()
         self.on_leaving: Callable[[], None] = lambda: None
 
     def register(self, worker: int) -> None:
         """Send heartbeats for a worker of this process from now on."""
         with self._lock:
-            self._own.add(worker)
-            self.beaten_at = monotonic_s()
+            self._own_workers.add(worker)
+            self.last_sent_at = monotonic_s()
 
     def unregister(self, worker: int, *, at_exit: bool = False) -> None:
         """Mark a worker of this process as gone, and trigger a heartbeat that informs the other processes.
@@ -106,35 +106,35 @@ class Heartbeat:
         With `at_exit`, the others first give this process a moment to exit, because its steps may still be executing.
         """
         with self._lock:
-            if worker not in self._own:
+            if worker not in self._own_workers:
                 return
-            self._own.discard(worker)
-            self._leaving[worker] = EXITING if at_exit else GONE
+            self._own_workers.discard(worker)
+            self._final_count_by_worker[worker] = EXITING if at_exit else GONE
         self.on_leaving()
 
     def is_alive(self, worker: int) -> bool:
         """Return whether the worker's process is alive, as of the last heartbeat."""
         with self._lock:
-            if worker in self._own:
+            if worker in self._own_workers:
                 return True
             # A worker that has not been observed yet may have just joined, so it counts as alive.
-            count, unchanged_since_s = self._seen.get(worker, (1, self._observed_at))
+            count, unchanged_since_s = self._observation_by_worker.get(worker, (1, self._observed_at))
             return self._observed_at - unchanged_since_s < _SILENT_S_BY_COUNT.get(count, SILENT_S)
 
     def is_surely_alive(self, worker: int) -> bool:
         """Return whether the worker belongs to this process, or sent a heartbeat between the last two observations."""
         with self._lock:
-            return worker in self._own or worker in self._beating
+            return worker in self._own_workers or worker in self._beating
 
     @property
     def is_late(self) -> bool:
         """Whether this process has sent no heartbeat for a while, so that others may have reaped its workers."""
-        return monotonic_s() - self.beaten_at > _LATE_S
+        return monotonic_s() - self.last_sent_at > _LATE_AFTER_S
 
     @property
     def is_leaving(self) -> bool:
         """Whether a worker of this process has left, and no heartbeat has announced that yet."""
-        return bool(self._leaving)
+        return bool(self._final_count_by_worker)
 
     def beat(self, connection: Connection, clock: Clock) -> bool:
         """Increment the counters of this process's workers, and read those of all workers.
@@ -143,30 +143,32 @@ class Heartbeat:
         """
         started_at = monotonic_s()
         with self._lock:
-            own_workers, leaving = list(self._own), dict(self._leaving)
+            own_workers, leaving = list(self._own_workers), dict(self._final_count_by_worker)
         for worker, count in leaving.items():
-            connection.change("stop_beating", (count, [worker]))
-        sent_at = clock.own() if isinstance(clock, ServerClock) else 0
-        rows = connection.rows("beat", (numbers(own_workers),))
+            connection.execute_write("stop_beating", (count, [worker]))
+        sent_at = clock.local_now() if isinstance(clock, ServerClock) else 0
+        rows = connection.rows("beat", (bigint_array(own_workers),))
         server_time, updated_count, has_orphans, has_standby, *_ = rows[0]  # These are the same in every row.
-        self._replication.note(connection, has_standby)
+        self._replication.record_standby(connection, has_standby)
         if isinstance(clock, ServerClock):
-            clock.correct(sent_at, server_time, clock.own())
+            clock.correct(sent_at, server_time, clock.local_now())
         workers = [
             _WorkerRow(key, count, seen_at, digest) for *_, key, count, seen_at, digest in rows if key is not None
         ]
         with self._lock:
             self._observe(workers)
-            self._leaving = {worker: count for worker, count in self._leaving.items() if worker not in leaving}
+            self._final_count_by_worker = {
+                worker: count for worker, count in self._final_count_by_worker.items() if worker not in leaving
+            }
             if updated_count == len(own_workers):
                 # Not the current time, because the process may have been frozen since the query.
-                self.beaten_at = started_at
+                self.last_sent_at = started_at
         descriptions = [
-            _Description(row.key, row.digest, is_responsive=silent_since(row.seen_at, None, clock.now()) is None)
+            _WorkerSummary(row.key, row.digest, is_responsive=silent_since(row.seen_at, None, clock.now()) is None)
             for row in workers
         ]
-        if has_orphans or descriptions != self._described or not all(self.is_alive(row.key) for row in workers):
-            self._described = descriptions
+        if has_orphans or descriptions != self._summaries or not all(self.is_alive(row.key) for row in workers):
+            self._summaries = descriptions
             self.revision += 1
         return bool(updated_count == len(own_workers))
 
@@ -174,15 +176,15 @@ class Heartbeat:
         """Record whose counters have changed since the last observation. The caller holds the lock."""
         now = monotonic_s()
         # After a gap in the observations, the silence of every worker is timed from the beginning.
-        has_gap = now - self._observed_at > 2 * BEAT_S + 1.0
-        previous_observations = {} if has_gap else self._seen
+        has_gap = now - self._observed_at > 2 * HEARTBEAT_INTERVAL_S + 1.0
+        previous_observations = {} if has_gap else self._observation_by_worker
         self._observed_at = now
-        self._seen, self._beating = {}, set()
+        self._observation_by_worker, self._beating = {}, set()
         for row in workers:
             earlier = previous_observations.get(row.key)
             if earlier is not None and earlier.beats == row.beats:
-                self._seen[row.key] = earlier
+                self._observation_by_worker[row.key] = earlier
             else:
-                self._seen[row.key] = _Observation(row.beats, now)
+                self._observation_by_worker[row.key] = _Observation(row.beats, now)
             if earlier is not None and row.beats > earlier.beats:
                 self._beating.add(row.key)

@@ -17,15 +17,15 @@ from typing import Final
 import psycopg
 
 from osprotocol._foundation.clock import monotonic_s
-from osprotocol._postgres.changes.heartbeat import BEAT_S, Heartbeat
+from osprotocol._postgres.changes.heartbeat import HEARTBEAT_INTERVAL_S, Heartbeat
 from osprotocol._postgres.changes.wakeup import Wakeup
 from osprotocol._postgres.connections.address import Address
-from osprotocol._postgres.connections.connection import Connection, failure_of
+from osprotocol._postgres.connections.connection import Connection, translate_error
 from osprotocol._postgres.notify_payload import NotifyPayload, parse_payloads
 from osprotocol._postgres.reads.watermark import Watermark
 from osprotocol._tracing.error_log import ErrorLog
 
-_SEND_EVERY_S: Final = 0.002
+_MIN_SEND_INTERVAL_S: Final = 0.002
 """The shortest interval between two urgent notifications from this thread."""
 _GATHER_S: Final = 0.02
 """How long non-urgent changes are collected before they are sent. A quick run ends sooner, so it is read once."""
@@ -33,15 +33,15 @@ _POLL_EVERY_S: Final = 0.5
 """The interval between scans of the journal if notifications cannot be received."""
 _CHECK_EVERY_S: Final = 5.0
 """The interval between scans while listening. A process may be killed between its commit and its notification."""
-_FOLLOW_EVERY_S: Final = 0.005
+_WATERMARK_INTERVAL_S: Final = 0.005
 """The first interval between tries to advance a watermark that an open transaction holds back. It then doubles."""
 _LAG_S: Final = 0.03
 """How long a process that `may_lag` lets notifications pile up. With its search and claim, a run waits under 50 ms."""
-_AGAIN_S: Final = 0.5
+_RECONNECT_DELAY_S: Final = 0.5
 """The pause before reconnecting after an error."""
 _LINGER_S: Final = 2.0
 """How long the listener stays awake after it was last needed."""
-_REST_S: Final = 3.0
+_REST_INTERVAL_S: Final = 3.0
 """The interval between calls of `on_rest`."""
 
 
@@ -105,7 +105,7 @@ class NotificationListener:
         # The lock guards `_unsent`, `_queued_at` and `_gather_until`.
         self._lock = threading.Lock()
         self._unsent: NotifyPayload | None = None
-        self._repeated: deque[NotifyPayload] = deque()
+        self._local_payloads: deque[NotifyPayload] = deque()
         self._connection: Connection | None = None
         self._is_listening = False
         self._closing = False
@@ -115,11 +115,11 @@ class NotificationListener:
         # times in this class are on the monotonic clock.
         self._sent_at = self._polled_at = self._beat_at = self._queued_at = 0.0
         # When this thread last tried to advance the watermark, and how long it waits until the next try.
-        self._followed_at, self._follow_s = 0.0, _FOLLOW_EVERY_S
+        self._watermark_checked_at, self._watermark_interval_s = 0.0, _WATERMARK_INTERVAL_S
         # When the collected non-urgent changes are due to be sent; None while none are being collected.
         self._gather_until: float | None = None
         heartbeat.on_leaving = self._wakeup.set
-        self._thread = threading.Thread(target=self._work, name="osprotocol-neighbours", daemon=True)
+        self._thread = threading.Thread(target=self._run, name="osprotocol-neighbours", daemon=True)
         self._thread.start()
 
     # -------------------------------------------------------------- any thread
@@ -136,7 +136,7 @@ class NotificationListener:
             if self._unsent is None:
                 self._unsent = payload
             else:
-                self._unsent.add(payload)
+                self._unsent.merge(payload)
             now = self._queued_at = monotonic_s()
             # While changes are being collected, the thread already knows when to wake up for them.
             must_wake = payload.is_urgent or self._gather_until is None
@@ -145,9 +145,9 @@ class NotificationListener:
         if must_wake:
             self._wakeup.set()
 
-    def repeat(self, payload: NotifyPayload) -> None:
+    def deliver_locally(self, payload: NotifyPayload) -> None:
         """Have the listener's thread handle a payload as if it had just arrived from another process."""
-        self._repeated.append(payload)
+        self._local_payloads.append(payload)
         self._wakeup.set()
 
     def take_unsent(self) -> NotifyPayload | None:
@@ -170,7 +170,7 @@ class NotificationListener:
 
     # -------------------------------------------------------------- its own thread
 
-    def _work(self) -> None:
+    def _run(self) -> None:
         """Run the thread's loop, reconnecting after any error, until `close` is called."""
         while True:
             # The flag is read first, so that a whole iteration follows `close` and sends what is still queued.
@@ -180,11 +180,13 @@ class NotificationListener:
             except Exception as error:  # noqa: BLE001 - without this thread, other processes reap the worker
                 if is_last:
                     break
-                failure = failure_of(error, self._address.shown) if isinstance(error, psycopg.Error) else error
+                failure = (
+                    translate_error(error, self._address.display_url) if isinstance(error, psycopg.Error) else error
+                )
                 self._errors.report("no notifications from other processes, trying again", failure)
                 if self._connection is not None:
                     self._connection.close()
-                self._wait((self._wakeup.fileno(),), _AGAIN_S)
+                self._wait((self._wakeup.fileno(),), _RECONNECT_DELAY_S)
             if is_last:
                 break
         if self._connection is not None:
@@ -208,28 +210,30 @@ class NotificationListener:
             if connection is not None:
                 connection.close()
             self._gather_until = None
-            if not self._wait((self._wakeup.fileno(),), _REST_S):
+            if not self._wait((self._wakeup.fileno(),), _REST_INTERVAL_S):
                 self._on_rest()
             return
         if connection is None or connection.is_lost:
             connection = self._open()
         now = monotonic_s()
         heartbeat, watermark = self._heartbeat, self._watermark
-        if now - self._beat_at >= BEAT_S or heartbeat.is_leaving:
+        if now - self._beat_at >= HEARTBEAT_INTERVAL_S or heartbeat.is_leaving:
             self._beat_at = now
             if heartbeat.is_leaving:
-                self.send(NotifyPayload(has_workers=True))
+                self.send(NotifyPayload(has_worker_changes=True))
             self._on_beat(connection)
         self._send_due(connection, now)
         if now - self._polled_at >= self._poll_every_s:
             self._polled_at = now
             self._on_changes(connection, None, not self._is_listening)
         if not watermark.is_behind:
-            self._follow_s = _FOLLOW_EVERY_S
-        elif now - self._followed_at >= self._follow_s:
-            previous_event, self._followed_at = watermark.event, now
+            self._watermark_interval_s = _WATERMARK_INTERVAL_S
+        elif now - self._watermark_checked_at >= self._watermark_interval_s:
+            previous_event, self._watermark_checked_at = watermark.event_id, now
             has_moved = watermark.advance(connection) != previous_event
-            self._follow_s = _FOLLOW_EVERY_S if has_moved else min(2 * self._follow_s, _POLL_EVERY_S)
+            self._watermark_interval_s = (
+                _WATERMARK_INTERVAL_S if has_moved else min(2 * self._watermark_interval_s, _POLL_EVERY_S)
+            )
             if has_moved:
                 self._on_readable()
         # This comes last, because any statement takes notifications off the socket, and the wait would then miss them.
@@ -237,13 +241,13 @@ class NotificationListener:
 
     def _receive(self, connection: Connection) -> None:
         """Wait for notifications until something else is due, and handle them."""
-        payload = self._listen(connection)
+        payload = self._take_notifications(connection)
         if payload is None:
             self._wait((self._wakeup.fileno(), connection.session.fileno()), self._pause_s())
-            payload = self._listen(connection)
+            payload = self._take_notifications(connection)
         if payload is None:
             return
-        if payload.has_workers:
+        if payload.has_worker_changes:
             # The heartbeat query reads the other workers, so run it at once.
             self._beat_at = 0.0
         self._on_changes(connection, payload, False)
@@ -261,24 +265,24 @@ class NotificationListener:
         self._on_changes(connection, None, False)  # The scan follows LISTEN, so that no commit falls between them.
         return connection
 
-    def _listen(self, connection: Connection) -> NotifyPayload | None:
+    def _take_notifications(self, connection: Connection) -> NotifyPayload | None:
         """Return the notifications of other processes since the last call, merged; None if there are none.
 
-        This does not block. The result includes the payloads that were passed to `repeat`.
+        This does not block. The result includes the payloads that were passed to `deliver_locally`.
         """
         notifications = list(connection.notifications())
-        if not notifications and not self._repeated:
+        if not notifications and not self._local_payloads:
             return None
-        own_backends = {connection.backend, *self._own_backends()}
+        own_backends = {connection.backend_pid, *self._own_backends()}
         received = [text for backend, text in notifications if backend not in own_backends]
-        if not received and not self._repeated:
+        if not received and not self._local_payloads:
             return None
         payload = NotifyPayload()
-        while self._repeated:
-            payload.add(self._repeated.popleft())
+        while self._local_payloads:
+            payload.merge(self._local_payloads.popleft())
         for text in received:
             with self._errors.guard("ignoring a notification that is not from osprotocol"):
-                payload.add(parse_payloads([text]))
+                payload.merge(parse_payloads([text]))
         return payload
 
     def _send_due(self, connection: Connection, now: float) -> None:
@@ -289,7 +293,7 @@ class NotificationListener:
             if is_gathered:
                 self._gather_until = now + _GATHER_S if now - self._queued_at < _GATHER_S else None
             payload = self._unsent
-            is_urgent = payload is not None and payload.is_urgent and now - self._sent_at >= _SEND_EVERY_S
+            is_urgent = payload is not None and payload.is_urgent and now - self._sent_at >= _MIN_SEND_INTERVAL_S
             if payload is None or not (is_gathered or is_urgent or self._closing):
                 return
             self._unsent = None
@@ -307,14 +311,14 @@ class NotificationListener:
     def _pause_s(self) -> float:
         """Return how long the thread may sleep until the next heartbeat, scan, notification or watermark check."""
         now = monotonic_s()
-        pauses = [self._beat_at + BEAT_S - now, self._polled_at + self._poll_every_s - now]
+        pauses = [self._beat_at + HEARTBEAT_INTERVAL_S - now, self._polled_at + self._poll_every_s - now]
         with self._lock:
             if self._gather_until is not None:
                 pauses.append(self._gather_until - now)
             if self._unsent is not None and self._unsent.is_urgent:
-                pauses.append(self._sent_at + _SEND_EVERY_S - now)
+                pauses.append(self._sent_at + _MIN_SEND_INTERVAL_S - now)
         if self._watermark.is_behind:
-            pauses.append(self._followed_at + self._follow_s - now)
+            pauses.append(self._watermark_checked_at + self._watermark_interval_s - now)
         return max(0.0, min(pauses))
 
     def _wait(self, descriptors: Iterable[int], seconds: float) -> bool:

@@ -15,19 +15,19 @@ from typing import Any, Final, Literal, NoReturn, TypeVar
 from osprotocol._lifecycle.state import Event
 from osprotocol._postgres.commits.read_cache import WriteLog, only_reads
 from osprotocol._store.reader import Need, Unfetched
-from osprotocol._store.transaction import Cache, Transaction
+from osprotocol._store.transaction import RunStateCache, Transaction
 
 T = TypeVar("T")
 R = TypeVar("R")
-Outcome = Literal["ended", "unfetched", "blocked"]
+DryRunOutcome = Literal["ended", "unfetched", "blocked"]
 """How far a dry run of a function got.
 
 ``ended``: it returned or raised. ``unfetched``: it will get further once its reads are fetched. ``blocked``: it needs
 something that a dry run cannot do, such as reading the effect of a write.
 """
-_UNUSED_KEYS: Final = 2**63 - 2**32
+_PLACEHOLDER_KEY_BASE: Final = 2**63 - 2**32
 """New rows in a dry run get keys above this, which no stored row has."""
-_LONGEST_JOURNAL: Final = 1_000
+_MAX_JOURNAL_EVENTS: Final = 1_000
 """Journals with more events are not read ahead. The real transaction reads them one at a time, which bounds memory."""
 
 
@@ -47,26 +47,28 @@ class DryRun(Transaction):
         locks: the names of the advisory locks that they have asked for.
     """
 
-    is_dry = True
+    is_dry_run = True
 
-    def __init__(self, states: Cache, cached_rows: Callable[[Need], list[tuple[Any, ...]] | None], now: int) -> None:
+    def __init__(
+        self, states: RunStateCache, cached_rows: Callable[[Need], list[tuple[Any, ...]] | None], now: int
+    ) -> None:
         super().__init__(states, now)
-        self._cached = cached_rows
+        self._cached_rows = cached_rows
         self._writes = WriteLog()
-        self._last_key = _UNUSED_KEYS
+        self._last_key = _PLACEHOLDER_KEY_BASE
         self.needs: list[Need] = []
         self.locks: set[str] = set()
 
-    def outcome_of(self, work: Callable[[Transaction], object]) -> Outcome:
+    def outcome_of(self, work: Callable[[Transaction], object]) -> DryRunOutcome:
         """Call `work` with this transaction, and return how far it got. Later calls see its changes if it returned."""
         try:
             work(self)
         except Unfetched as unfetched:
-            self.drop()
+            self.drop_staged()
             return "unfetched" if unfetched.args else "blocked"
         except Exception:  # noqa: BLE001 - the real execution meets the same error, and reports it
-            self.drop()
-        self.keep()
+            self.drop_staged()
+        self.keep_staged()
         return "ended"
 
     def for_each(self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
@@ -87,11 +89,11 @@ class DryRun(Transaction):
         if not only_reads(query) or self._writes.affects(need):
             raise Unfetched()
         self.needs.append(need)
-        if (rows := self._cached(need)) is None:
+        if (rows := self._cached_rows(need)) is None:
             raise Unfetched(need)
         return iter(rows)
 
-    def expect(self, query: str, *arguments: object) -> None:
+    def expect_read(self, query: str, *arguments: object) -> None:
         self.needs.append((query, arguments))
 
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
@@ -102,11 +104,11 @@ class DryRun(Transaction):
         ]
 
     def _stored_journal(self, key: int, first: int) -> list[Event]:
-        if self.state(key).length > _LONGEST_JOURNAL:
+        if self.state(key).chapter_length > _MAX_JOURNAL_EVENTS:
             raise Unfetched()
         return super()._stored_journal(key, first)
 
-    def change_many(self, query: str, rows: Iterable[Sequence[object]]) -> None:
+    def execute_many(self, query: str, rows: Iterable[Sequence[object]]) -> None:
         """Record a write, so that a later read that it affects counts as blocked."""
         self._writes.add(query, list(rows))
 
@@ -125,4 +127,4 @@ class DryRun(Transaction):
         raise Unfetched()
 
     next_request_key = next_message_key = next_run_key
-    try_each = leave_tombstone = write = _stop
+    try_execute_many = leave_tombstone = write = _stop

@@ -18,16 +18,16 @@ from osprotocol._postgres.queries import QUERIES
 from osprotocol._postgres.reads.batches import rows_by_need
 from osprotocol._store.reader import Need
 
-LOAD: Final = "load_run"
+LOAD_RUN: Final = "load_run"
 """The query that loads the state of a run. Like a write, it makes earlier reads with the run's key stale.
 
 Event numbers reveal a conflict only if everything that was read about a run is at least as new as its state.
 """
 # These stand in place of an argument's index: a write makes all reads of a query stale, or none.
 _ALL, _NONE = -1, -2
-_OF_A_TOPIC = ("sent_message", "next_message", "count_unread", "oldest_message", "runs_of_key", "taken_at")
+_TOPIC_QUERIES = ("sent_message", "next_message", "count_unread", "oldest_message", "runs_of_key", "taken_at")
 """Queries that read messages, and whose results do not change when a message gets its answer."""
-_NARROWED: Final[dict[str, dict[str, int]]] = {
+_INVALIDATION_RULES: Final[dict[str, dict[str, int]]] = {
     # The last two reads are only hints, for which a result from before this transaction's messages is good enough.
     "add_message": {
         "sent_message": 2,
@@ -37,7 +37,7 @@ _NARROWED: Final[dict[str, dict[str, int]]] = {
         "oldest_message": _NONE,
         "runs_of_key": _NONE,
     },
-    "answer_message": {"sent_call": 1, **dict.fromkeys(_OF_A_TOPIC, _NONE)},
+    "answer_message": {"sent_call": 1, **dict.fromkeys(_TOPIC_QUERIES, _NONE)},
     **dict.fromkeys(
         ("take_message", "return_messages", "settle_messages"),
         dict.fromkeys(("next_message", "count_unread", "taken_by", "taken_at", "find_taken"), 0),
@@ -63,10 +63,10 @@ _NARROWED: Final[dict[str, dict[str, int]]] = {
 index is among the read's arguments. For example, ``"add_value": {"find_value": 0}`` says that storing a value
 invalidates only the lookup of the same digest.
 """
-TRIGGERED: Final = {"runs": {"ended_runs", "labels", "kept_parts", "logs"}, "requests": {"inboxes"}}
+DEPENDENT_TABLES: Final = {"runs": {"ended_runs", "labels", "kept_parts", "logs"}, "requests": {"inboxes"}}
 """For each table, the other tables that triggers and foreign keys change along with it."""
-_READS = re.compile(r"\b(?:FROM|JOIN) (\w+)")
-_WRITES = re.compile(r"\b(?:INSERT INTO|DELETE FROM|UPDATE) ([a-z_]+)")
+_READ_TABLE = re.compile(r"\b(?:FROM|JOIN) (\w+)")
+_WRITTEN_TABLE = re.compile(r"\b(?:INSERT INTO|DELETE FROM|UPDATE) ([a-z_]+)")
 _EFFECTS = re.compile(r"\b(?:INSERT|UPDATE|DELETE|SHARE|nextval|set_config)\b")
 
 
@@ -78,18 +78,18 @@ def only_reads(query: str) -> bool:
 
 @cache
 def _overlap(write_query: str, read_query: str) -> int:
-    """Return which reads of a query a write makes stale: `_ALL`, `_NONE`, or an index as in `_NARROWED`."""
-    if write_query == LOAD:
+    """Return which reads of a query a write makes stale: `_ALL`, `_NONE`, or an index as in `_INVALIDATION_RULES`."""
+    if write_query == LOAD_RUN:
         return 0
     tables = {
         affected_table
-        for table in _WRITES.findall(QUERIES.get(write_query, write_query))
-        for affected_table in (table, *TRIGGERED.get(table, ()))
+        for table in _WRITTEN_TABLE.findall(QUERIES.get(write_query, write_query))
+        for affected_table in (table, *DEPENDENT_TABLES.get(table, ()))
     }
     return (
         _NONE
-        if tables.isdisjoint(_READS.findall(QUERIES[read_query]))
-        else _NARROWED.get(write_query, {}).get(read_query, _ALL)
+        if tables.isdisjoint(_READ_TABLE.findall(QUERIES[read_query]))
+        else _INVALIDATION_RULES.get(write_query, {}).get(read_query, _ALL)
     )
 
 
@@ -108,7 +108,7 @@ class WriteLog:
     def add(self, query: str, rows: Sequence[Sequence[object]]) -> None:
         """Record that a write query was executed once for each row of arguments."""
         self.count = self._last_by_query[query] = self.count + 1
-        for index in {0} if query == LOAD else {*_NARROWED.get(query, {}).values()} - {_NONE}:
+        for index in {0} if query == LOAD_RUN else {*_INVALIDATION_RULES.get(query, {}).values()} - {_NONE}:
             self._last_by_argument |= {(query, index, row[index]): self.count for row in rows}
 
     def affects(self, need: Need, since: int = 0) -> bool:
@@ -124,7 +124,7 @@ class WriteLog:
         return False
 
 
-class _Answer(NamedTuple):
+class _CachedRows(NamedTuple):
     """The cached rows of a read."""
 
     writes_before: int  # the `WriteLog.count` at the read; only later writes can make the rows stale
@@ -144,7 +144,7 @@ class ReadCache:
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
-        self._answers: dict[Need, _Answer] = {}
+        self._cached_by_need: dict[Need, _CachedRows] = {}
         self._writes = WriteLog()
         self.expected: list[Need] = []
         self.misses = 0
@@ -152,7 +152,7 @@ class ReadCache:
 
     def get(self, need: Need) -> list[tuple[Any, ...]] | None:
         """Return the cached rows of a read; None if they are not cached or are stale."""
-        answer = self._answers.get(need)
+        answer = self._cached_by_need.get(need)
         return None if answer is None or self._writes.affects(need, answer.writes_before) else list(answer.rows)
 
     def rows(self, need: Need) -> list[tuple[Any, ...]]:
@@ -161,15 +161,15 @@ class ReadCache:
             return cached
         self.misses += 1
         query, arguments = need
-        should_cache = query == LOAD or need in self._answers or need in self.expected
+        should_cache = query == LOAD_RUN or need in self._cached_by_need or need in self.expected
         if should_cache or self.expected:
             rows = list(self.fetch([need])[need])
             if not should_cache:
-                self._answers.pop(need, None)
+                self._cached_by_need.pop(need, None)
         else:
             rows = self._connection.rows(query, arguments)
         if not only_reads(query):
-            self.note_write(query, [arguments])
+            self.record_write(query, [arguments])
         return rows
 
     def fetch(self, needs: Iterable[Need]) -> dict[Need, list[tuple[Any, ...]]]:
@@ -178,11 +178,11 @@ class ReadCache:
         Reads that were cached already are not in the result. Loading a run also fetches its open requests.
         """
         wanted, self.expected = dict.fromkeys([*self.expected, *needs]), []
-        loads = [arguments for query, arguments in wanted if query == LOAD and self.get((query, arguments)) is None]
+        loads = [arguments for query, arguments in wanted if query == LOAD_RUN and self.get((query, arguments)) is None]
         # This comes first, so that the reads which the loads make stale are fetched again in the same round trip.
-        self.note_write(LOAD, loads)
+        self.record_write(LOAD_RUN, loads)
         missing = [
-            *((LOAD, load_arguments) for load_arguments in loads),
+            *((LOAD_RUN, load_arguments) for load_arguments in loads),
             *(("open_requests", (*load_arguments, None)) for load_arguments in loads),
         ]
         missing += [need for need in wanted if self.get(need) is None]
@@ -190,15 +190,15 @@ class ReadCache:
         for need, rows in fetched.items():
             query, _ = need
             if only_reads(query):
-                self._answers[need] = _Answer(self._writes.count, rows)
+                self._cached_by_need[need] = _CachedRows(self._writes.count, rows)
         return fetched
 
-    def note_write(self, query: str, rows: Sequence[Sequence[object]]) -> None:
+    def record_write(self, query: str, rows: Sequence[Sequence[object]]) -> None:
         """Record a write with its rows of arguments, which invalidates the cached reads that it affects."""
-        self.has_writes |= query != LOAD
-        if self._answers and rows:
+        self.has_writes |= query != LOAD_RUN
+        if self._cached_by_need and rows:
             self._writes.add(query, rows)
 
     def clear(self) -> None:
         """Forget all cached rows, because they were read before a lock was taken or after writes that were undone."""
-        self._answers.clear()
+        self._cached_by_need.clear()

@@ -20,10 +20,10 @@ from osprotocol._lifecycle.state import (
     Event,
     RequestState,
     RunState,
-    reader_of,
+    column_getter,
 )
-from osprotocol._postgres.connections.arrays import cells, numbers, texts
-from osprotocol._postgres.connections.pipeline import Binary, SqlStatement
+from osprotocol._postgres.connections.arrays import bigint_array, encode_row, text_array
+from osprotocol._postgres.connections.pipeline import BinaryArguments, SqlStatement
 from osprotocol._postgres.queries import QUERIES, with_schema
 from osprotocol._store.dirty_run import DirtyRun
 from osprotocol._store.queries import read_queries
@@ -32,14 +32,14 @@ from osprotocol._store.rows import LogRow
 _SQL = read_queries("_postgres", "commit.sql")
 
 
-class _Numbered(NamedTuple):
+class _JournalColumns(NamedTuple):
     """The columns of ``journal`` that `Event` lacks. Only the type annotations are used."""
 
     run: int
     checksum: int
 
 
-class _Reply(NamedTuple):
+class _ReplyColumns(NamedTuple):
     """The columns of ``replies``, which remembers the requests with an ``Idempotency-Key``."""
 
     key: str
@@ -48,7 +48,7 @@ class _Reply(NamedTuple):
     at: int
 
 
-_RARE = (
+_RARELY_CHANGED = (
     *("pause_at", "pause_settled_at", "pause_by", "pause_reason", "paused_us", "timed_out", "wake_at", "retry_at"),
     *("cancel", "cancel_at", "cancel_deadline", "cancel_by", "cancel_reason", "successor", "error", "policy"),
     *("progress_current", "progress_total", "progress_message", "line", "placed_at", "limit_source", "chapter"),
@@ -56,23 +56,23 @@ _RARE = (
     *("children_paused_at", "active_periods", "saga"),
 )
 """Columns of runs that most commits do not change. Sending a column costs both sides about as much as sending a row."""
-_OPTIONAL = (
-    *(column for column in _RARE if getattr(RunState(), column) is None),
+_USUALLY_NULL = (
+    *(column for column in _RARELY_CHANGED if getattr(RunState(), column) is None),
     *("parent", "parent_id", "position", "origin", "idempotency_key", "when_full", "queue", "expires_at", "keep_us"),
     *("started_in", "has_declared_timeout", "has_timed_ancestor", "start_functions", "has_own_cleanup_timeout"),
 )
 """Columns that are null in most new runs."""
-_ZERO = (
-    *(column for column in _RARE if getattr(RunState(), column) == 0),
+_USUALLY_ZERO = (
+    *(column for column in _RARELY_CHANGED if getattr(RunState(), column) == 0),
     *("depth", "head_start", "judged", "wake", "active_us", "open_requests"),
 )
 """Columns that are 0 in most new runs."""
-_rare_of, _unsent_of = reader_of(_RARE), reader_of(_OPTIONAL + _ZERO)
-_USUAL = _unsent_of(RunState())
-"""The values of the `_OPTIONAL` and `_ZERO` columns in a new run that needs none of them sent."""
+_rare_of, _unsent_of = column_getter(_RARELY_CHANGED), column_getter(_USUALLY_NULL + _USUALLY_ZERO)
+_DEFAULT_VALUES = _unsent_of(RunState())
+"""The values of the `_USUALLY_NULL` and `_USUALLY_ZERO` columns in a new run that needs none of them sent."""
 
 
-class _Part:
+class _Cte:
     """The description of one CTE: its template and its columns.
 
     Args:
@@ -91,21 +91,26 @@ class _Part:
         self.name, self.columns = name, tuple(columns)
         self.are_numbers = [bool({int, bool} & {hints[column], *get_args(hints[column])}) for column in columns]
         self.zeros = zeros
-        self.row_of = reader_of(self.columns)
+        self.row_of = column_getter(self.columns)
 
 
 # Updated runs and new ("made") runs each have a full CTE, and a shorter one without the rarely used columns.
-_CHANGED = _Part("changed", (*MUTABLE_COLUMNS, "key"), RunState)
-_CHANGED_AS_USUAL = _Part("changed", [column for column in _CHANGED.columns if column not in _RARE], RunState)
-_MADE = _Part("made", RUN_COLUMNS, RunState)
-_MADE_AS_USUAL = _Part(
-    "made", [column for column in RUN_COLUMNS if column not in _OPTIONAL + _ZERO], RunState, zeros=_ZERO
+_UPDATE_RUNS = _Cte("changed", (*MUTABLE_COLUMNS, "key"), RunState)
+_UPDATE_RUNS_SHORT = _Cte(
+    "changed", [column for column in _UPDATE_RUNS.columns if column not in _RARELY_CHANGED], RunState
 )
-_OTHERS = {
-    "events": _Part("events", ("run", *Event._fields, "checksum"), Event, _Numbered),
-    "requests": _Part("requests", REQUEST_COLUMNS, RequestState),
-    "logs": _Part("logs", LogRow._fields, LogRow),
-    "replies": _Part("replies", _Reply._fields, _Reply),
+_INSERT_RUNS = _Cte("made", RUN_COLUMNS, RunState)
+_INSERT_RUNS_SHORT = _Cte(
+    "made",
+    [column for column in RUN_COLUMNS if column not in _USUALLY_NULL + _USUALLY_ZERO],
+    RunState,
+    zeros=_USUALLY_ZERO,
+)
+_CTE_BY_NAME = {
+    "events": _Cte("events", ("run", *Event._fields, "checksum"), Event, _JournalColumns),
+    "requests": _Cte("requests", REQUEST_COLUMNS, RequestState),
+    "logs": _Cte("logs", LogRow._fields, LogRow),
+    "replies": _Cte("replies", _ReplyColumns._fields, _ReplyColumns),
 }
 
 
@@ -117,57 +122,62 @@ class CommitStatement:
     """
 
     def __init__(self, runs: Iterable[DirtyRun]) -> None:
-        self._parts: list[tuple[_Part, bool]] = []  # each with whether it has only one row
+        self._ctes: list[tuple[_Cte, bool]] = []  # each with whether it has only one row
         self._arguments: list[Any] = []
         new_states: list[RunState] = []
         changed_states: list[RunState] = []
-        self._still: list[int] = []  # keys of runs that get events while their rows stay unchanged
+        self._journal_only_keys: list[int] = []  # keys of runs that get events while their rows stay unchanged
         can_omit_rare = True
         for run in runs:
             if run.is_new:
                 new_states.append(run.state)
-            elif not run.events and run.before == run.state.but(updated_at=run.before and run.before.updated_at):
+            elif not run.events and run.before == run.state.replace(updated_at=run.before and run.before.updated_at):
                 # Nothing has changed. Without an event to conflict on, writing the row could undo what another process
                 # commits in the meantime.
                 continue
-            elif not run.is_rewritten:
-                self._still.append(run.state.key)
+            elif not run.has_changed_row:
+                self._journal_only_keys.append(run.state.key)
             elif run.before is None or _rare_of(run.state) != _rare_of(run.before):
                 changed_states.append(run.state)
                 can_omit_rare = False
             else:
                 changed_states.append(run.state)
         # The statement fails if it finds fewer existing runs than this, because one of them was deleted.
-        self._known = len(changed_states) + len(self._still)
+        self._existing_run_count = len(changed_states) + len(self._journal_only_keys)
         if changed_states:
             # All processes lock rows in the order of their keys, which prevents deadlocks.
             changed_states.sort(key=attrgetter("key"))
-            self._add_runs(_CHANGED_AS_USUAL if can_omit_rare else _CHANGED, changed_states)
+            self._add_runs(_UPDATE_RUNS_SHORT if can_omit_rare else _UPDATE_RUNS, changed_states)
         if new_states:
-            self._add_runs(_MADE_AS_USUAL if set(map(_unsent_of, new_states)) <= {_USUAL} else _MADE, new_states)
+            self._add_runs(
+                _INSERT_RUNS_SHORT if set(map(_unsent_of, new_states)) <= {_DEFAULT_VALUES} else _INSERT_RUNS,
+                new_states,
+            )
 
-    def _add_runs(self, part: _Part, runs: list[RunState]) -> None:
+    def _add_runs(self, part: _Cte, runs: list[RunState]) -> None:
         self._add(part, list(map(part.row_of, runs)))
 
     def add(self, name: str, rows: Sequence[Sequence[Any]]) -> None:
         """Add the rows of ``events``, ``requests``, ``logs`` or ``replies``. Call this at most once for each name."""
-        self._add(_OTHERS[name], rows)
+        self._add(_CTE_BY_NAME[name], rows)
 
-    def _add(self, part: _Part, rows: Sequence[Sequence[Any]]) -> None:
+    def _add(self, part: _Cte, rows: Sequence[Sequence[Any]]) -> None:
         if len(rows) == 1:
-            self._parts.append((part, True))
-            self._arguments += cells(rows[0], part.are_numbers)
+            self._ctes.append((part, True))
+            self._arguments += encode_row(rows[0], part.are_numbers)
         elif rows:
-            self._parts.append((part, False))
+            self._ctes.append((part, False))
             typed_columns = zip(zip(*rows, strict=True), part.are_numbers, strict=True)
-            self._arguments += [numbers(column) if is_number else texts(column) for column, is_number in typed_columns]
+            self._arguments += [
+                bigint_array(column) if is_number else text_array(column) for column, is_number in typed_columns
+            ]
 
     @property
     def is_empty(self) -> bool:
         """Whether the statement has no rows to write."""
-        return not self._parts
+        return not self._ctes
 
-    def finished(self, schema: str, guard: tuple[str, ...] | None, *, is_synced: bool) -> SqlStatement:
+    def build(self, schema: str, guard: tuple[str, ...] | None, *, is_synced: bool) -> SqlStatement:
         """Return the complete statement. It returns one row if it has written, and none if its guard prevented that.
 
         Args:
@@ -180,17 +190,25 @@ class CommitStatement:
         if guard:
             guard_query, *arguments = guard
             guard_arguments = [argument.encode() for argument in arguments]
-        sql = _sql_of(tuple(self._parts), schema, guard_query, is_synced, bool(self._still))
-        journal_only_keys = [numbers(self._still)] if self._still else []
-        # The arguments must be in the order in which `_sql_of` numbers the placeholders.
+        sql = _build_sql(tuple(self._ctes), schema, guard_query, is_synced, bool(self._journal_only_keys))
+        journal_only_keys = [bigint_array(self._journal_only_keys)] if self._journal_only_keys else []
+        # The arguments must be in the order in which `_build_sql` numbers the placeholders.
         return SqlStatement(
-            sql, Binary([*guard_arguments, *self._arguments, *cells([self._known], [True]), *journal_only_keys])
+            sql,
+            BinaryArguments(
+                [
+                    *guard_arguments,
+                    *self._arguments,
+                    *encode_row([self._existing_run_count], [True]),
+                    *journal_only_keys,
+                ]
+            ),
         )
 
 
 @cache
-def _sql_of(
-    parts_to_write: tuple[tuple[_Part, bool], ...],
+def _build_sql(
+    parts_to_write: tuple[tuple[_Cte, bool], ...],
     schema: str,
     guard_query: str | None,
     is_synced: bool,
@@ -226,20 +244,22 @@ def _sql_of(
             "{runs_taken}": ", ".join(f"{column} = d.{column}" for column in columns if column != "key"),
             "{requests_taken}": ", ".join(f"{column} = excluded.{column}" for column in REQUEST_COLUMNS[1:]),
         }
-        ctes.append(f"{name} AS ({_filled(name, replacements)})")
+        ctes.append(f"{name} AS ({_fill_template(name, replacements)})")
         placeholder_count += len(part.columns)
     # The final SELECT counts the runs that still exist, and divides by zero if any is missing. The CTE of the changed
     # runs comes first if there is one.
     first_part, _ = parts_to_write[0]
     changed = "(SELECT count(*) FROM changed)" if first_part.name == "changed" else "0"
-    journal_only = _filled("count_still", {"{keys}": f"${placeholder_count + 2}"}) if has_journal_only_runs else "0"
+    journal_only = (
+        _fill_template("count_still", {"{keys}": f"${placeholder_count + 2}"}) if has_journal_only_runs else "0"
+    )
     count_check = {"{changed}": changed, "{still}": journal_only, "{meant}": f"${placeholder_count + 1}"}
     sync_setting = "" if is_synced else ", set_config('synchronous_commit', 'off', true)"
-    sql = f"WITH {', '.join(ctes)} {_filled('only_if_all_are_there', count_check)}{sync_setting}{condition}"
+    sql = f"WITH {', '.join(ctes)} {_fill_template('only_if_all_are_there', count_check)}{sync_setting}{condition}"
     return with_schema(sql, schema)
 
 
-def _filled(name: str, replacements: dict[str, str]) -> str:
+def _fill_template(name: str, replacements: dict[str, str]) -> str:
     """Return a template of ``commit.sql`` with its placeholders, such as ``{rows}``, replaced."""
     text = _SQL[name]
     for placeholder, replacement in replacements.items():

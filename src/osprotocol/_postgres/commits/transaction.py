@@ -18,14 +18,14 @@ from typing import Any, NamedTuple, TypeVar
 import psycopg
 
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._postgres.commits.dry_run import DryRun, Outcome
-from osprotocol._postgres.commits.read_cache import LOAD, ReadCache
+from osprotocol._postgres.commits.dry_run import DryRun, DryRunOutcome
+from osprotocol._postgres.commits.read_cache import LOAD_RUN, ReadCache
 from osprotocol._postgres.commits.statement import CommitStatement
-from osprotocol._postgres.connections.arrays import numbers, texts
+from osprotocol._postgres.connections.arrays import bigint_array, text_array
 from osprotocol._postgres.connections.connection import Connection
-from osprotocol._postgres.connections.pipeline import Result, SqlStatement
-from osprotocol._postgres.keys import Keys
-from osprotocol._postgres.new_runs import check_of, read_identity
+from osprotocol._postgres.connections.pipeline import SqlStatement, StatementResult
+from osprotocol._postgres.keys import KeyGenerator
+from osprotocol._postgres.new_runs import prediction_guard, read_identity
 from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.reads.reader import with_requests
 from osprotocol._store.audit import ChainLink
@@ -39,16 +39,16 @@ from osprotocol.errors import StoreError
 T = TypeVar("T")
 R = TypeVar("R")
 # The most rounds of dry runs in one read-ahead, and the most passes over the operations of one batch.
-_MOST_DRY_RUNS, _MOST_PASSES = 32, 16
+_MAX_DRY_RUNS, _MAX_PASSES = 32, 16
 _LOCK = "SELECT pg_advisory_xact_lock(hashtext(name)) FROM unnest($1::text[]) AS name"
-_LOCK_OR_GIVE_WAY = """
+_LOCK_WITH_SHORT_TIMEOUT = """
 SELECT set_config('lock_timeout', '10ms', true), pg_advisory_xact_lock(hashtext(name)),
   set_config('lock_timeout', usual, true)
 FROM (SELECT current_setting('lock_timeout') AS usual OFFSET 0) AS setting, unnest($1::text[]) AS name
 """
 """Like `_LOCK`, but fails with a lock timeout after 10 ms. The usual timeout is restored after each lock."""
 # The names of two advisory locks with special rules; see `PostgresTransaction.lock`.
-_TURN, _AUDIT = "turn", "audit"
+_TURN_LOCK, _AUDIT_LOCK = "turn", "audit"
 _WORKER_QUERIES = {"describe_worker", "stop_worker", "end_worker", "put_pauses"}
 """The writes after which other workers must read the workers and the pauses again."""
 _TOMBSTONE_KEPT_US = 86_400_000_000
@@ -57,7 +57,7 @@ _CLAIM_QUERIES = ("ready_runs", "ready_children", "ready_in_turn")
 """The queries that search for ready runs and lock their rows."""
 
 
-class OutdatedError(Exception):
+class StaleStateError(Exception):
     """Another process changed a run that the transaction was deciding on, so the batch is decided again."""
 
 
@@ -65,7 +65,7 @@ class WrongAssumptionError(Exception):
     """The assumption of `rare_keys` or `assume_ready` was wrong, so nothing was written and the batch is repeated."""
 
 
-class _Work(NamedTuple):
+class _PendingFunction(NamedTuple):
     """A function that has yet to run, and whose reads a dry run may discover.
 
     Attributes:
@@ -108,48 +108,49 @@ class PostgresTransaction(Transaction):
         now: the instant of the commit.
 
     Attributes:
-        takes_turn: set by the store after a recent lock timeout. The transaction then takes the turn lock; see `lock`.
-        may_give_way: whether the transaction has asked for a lock with the short timeout.
+        uses_turn_lock: set by the store after a recent lock timeout. The transaction then takes the turn lock; see
+            `lock`.
+        uses_short_lock_timeout: whether the transaction has asked for a lock with the short timeout.
         may_assume: set by the store if assumptions may replace reads.
         had_rare_keys: whether `rare_keys` found any keys when this process last ran its query.
-        predicted: the key of the run that `assume_ready` has accepted; None if there is none.
+        predicted_key: the key of the run that `assume_ready` has accepted; None if there is none.
     """
 
-    takes_turn = may_give_way = had_rare_keys = False
-    predicted: int | None = None
-    damages = (UnicodeDecodeError, psycopg.DataError)
-    failures = (psycopg.Error, StoreError, OutdatedError)
-    rejections = (psycopg.DataError, psycopg.IntegrityError, psycopg.errors.ProgramLimitExceeded)
+    uses_turn_lock = uses_short_lock_timeout = had_rare_keys = False
+    predicted_key: int | None = None
+    corruption_errors = (UnicodeDecodeError, psycopg.DataError)
+    batch_errors = (psycopg.Error, StoreError, StaleStateError)
+    data_errors = (psycopg.DataError, psycopg.IntegrityError, psycopg.errors.ProgramLimitExceeded)
 
-    def __init__(self, connection: Connection, schema: str, keys: Keys, owned: OwnedRuns, now: int) -> None:
-        self.known = TrackedCache(owned)
-        super().__init__(self.known, now)
+    def __init__(self, connection: Connection, schema: str, keys: KeyGenerator, owned: OwnedRuns, now: int) -> None:
+        self.tracked_cache = TrackedCache(owned)
+        super().__init__(self.tracked_cache, now)
         self.connection = connection
         self._schema = schema
         self._keys = keys
         # The journals that a search for ready runs has already read, by run key.
         self._journals: dict[int, list[Event]] = {}
         # The keys of the ready runs whose rows such a search has locked.
-        self._locked: list[int] = []
+        self._locked_ready_keys: list[int] = []
         self._held_times: list[tuple[Any, ...]] = []  # the rows of ``hold_runs``: ready_at and due_at
         self.may_assume = False
         # The guard of an assumption: a query's name and arguments. If it finds a row, the commit writes nothing.
-        self._unless: tuple[str, ...] | None = None
+        self._guard: tuple[str, ...] | None = None
         # The names of the write queries that were executed.
-        self._changes: set[str] = set()
+        self._write_queries: set[str] = set()
         self._has_changed_rows = False
         self._locks: set[str] = set()
         self._reads = ReadCache(connection)
         # The keys of the runs whose rows the query ``hold_run`` has locked.
-        self._held: set[object] = set()
+        self._held_keys: set[object] = set()
         self._message_keys: list[int] = []
-        self._operations = 1
+        self._operation_count = 1
         self._last_audit: ChainLink | None = None
 
     def run_all(self, operations: list[Operation]) -> None:
         """Run the operations of a batch. Those with the same `Operation.sequence` keep their order."""
-        self._operations, pending, passes = len(operations), operations, 1
-        while pending := self._run_pass(pending, may_postpone=passes < _MOST_PASSES):
+        self._operation_count, pending, passes = len(operations), operations, 1
+        while pending := self._run_pass(pending, may_postpone=passes < _MAX_PASSES):
             passes += 1
         self.run_grouped(operations)
 
@@ -187,7 +188,9 @@ class PostgresTransaction(Transaction):
                     for later in operations[index + 1 :]
                     if later.sequence is not None and later.sequence not in postponed_sequences
                 )
-                dependent_functions |= self._read_ahead([_Work(later.sequence, later.run) for later in remaining])
+                dependent_functions |= self._read_ahead(
+                    [_PendingFunction(later.sequence, later.run) for later in remaining]
+                )
         return postponed
 
     def for_each(self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
@@ -201,22 +204,24 @@ class PostgresTransaction(Transaction):
             misses_before = self._reads.misses
             results.append(function(self, item))
             if self._reads.misses > misses_before and (waits := waits + 1).bit_count() == 1:
-                self._read_ahead([_Work(number, partial(call, later)) for number, later in enumerate(items[done:])])
+                self._read_ahead(
+                    [_PendingFunction(number, partial(call, later)) for number, later in enumerate(items[done:])]
+                )
         return results
 
-    def _read_ahead(self, works: list[_Work]) -> set[object]:
+    def _read_ahead(self, works: list[_PendingFunction]) -> set[object]:
         """Do dry runs of `works`, take the locks and fetch the reads that they ask for, and repeat while that helps.
 
         Returns the functions that cannot continue until the earlier ones of their sequence have really written.
         """
         needs, dependent = dict[Need, None](), set[object]()
-        for _ in range(_MOST_DRY_RUNS):
+        for _ in range(_MAX_DRY_RUNS):
             # A single function has nothing to share its round trips with.
             if len(works) < 2:
                 break
             dry_run = DryRun(self, self._reads.get, self.now)
             dry_run.replies_since = self.replies_since
-            outcomes_by_sequence = defaultdict[object, set[Outcome]](set)
+            outcomes_by_sequence = defaultdict[object, set[DryRunOutcome]](set)
             for sequence, function in works:
                 # Once a function is blocked, the later ones of its sequence are skipped.
                 if "blocked" not in (earlier_outcomes := outcomes_by_sequence[sequence]):
@@ -234,7 +239,11 @@ class PostgresTransaction(Transaction):
 
     def get(self, key: int) -> RunState | None:
         """Return the state of a run if it is in memory, or else None. Dry runs use this as their `Cache`."""
-        return self._runs[key].state if key in self._runs else self.known.states.get(key) or self._loaded.get(key)
+        return (
+            self._dirty_by_key[key].state
+            if key in self._dirty_by_key
+            else self.tracked_cache.states.get(key) or self._loaded_by_key.get(key)
+        )
 
     # ------------------------------------------------------------------ reading
 
@@ -260,15 +269,15 @@ class PostgresTransaction(Transaction):
         connection = self.connection
         connection.begin()
         search, runs, events = connection.execute_all(
-            connection.call(query, *arguments),
-            connection.call("locked_states"),
-            connection.call("locked_journals", SHORT_JOURNAL_EVENTS),
+            connection.statement(query, *arguments),
+            connection.statement("locked_states"),
+            connection.statement("locked_journals", SHORT_JOURNAL_EVENTS),
         )
         states = with_requests(connection, runs.rows)
-        self._loaded |= states
-        self._reads.note_write(LOAD, [*zip(states)])
-        self._locked += states
-        self._journals |= {key: [] for key, state in states.items() if state.length <= SHORT_JOURNAL_EVENTS}
+        self._loaded_by_key |= states
+        self._reads.record_write(LOAD_RUN, [*zip(states)])
+        self._locked_ready_keys += states
+        self._journals |= {key: [] for key, state in states.items() if state.chapter_length <= SHORT_JOURNAL_EVENTS}
         for run_key, *columns, stored_checksum in events.rows:
             event = event_of_row(columns)
             # An event with a wrong checksum is left out, so that the run is reported as damaged.
@@ -276,7 +285,7 @@ class PostgresTransaction(Transaction):
                 self._journals[run_key].append(event)
         return search.rows
 
-    def expect(self, query: str, *arguments: object) -> None:
+    def expect_read(self, query: str, *arguments: object) -> None:
         self._reads.expected.append((query, arguments))
 
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
@@ -311,113 +320,115 @@ class PostgresTransaction(Transaction):
         Returns False if that is not possible. A commit has at most one guard, and the guard covers only
         `last_statement`, so there must be no other writes.
         """
-        is_single_statement = not (self._reads.has_writes or self._has_large or self._audit)
-        if not self.may_assume or not is_single_statement or self._unless is not None:
+        is_single_statement = not (self._reads.has_writes or self._has_large_values or self._audit)
+        if not self.may_assume or not is_single_statement or self._guard is not None:
             return False
-        self._unless = query, *arguments
+        self._guard = query, *arguments
         return True
 
     def assume_ready(self, predicted: RunState) -> bool:
         """Treat a predicted state as loaded, so that its claim needs no read. Return False if that is not possible."""
-        if self._operations > 1 or self.connection.in_transaction or self.get(predicted.key) is not None:
+        if self._operation_count > 1 or self.connection.in_transaction or self.get(predicted.key) is not None:
             return False  # Other operations must not see the prediction, nor be repeated if it is wrong.
-        if not self._assume_no_rows(*check_of(predicted, self.now)):
+        if not self._assume_no_rows(*prediction_guard(predicted, self.now)):
             return False
-        key = self.predicted = predicted.key
-        self._loaded[key] = predicted
-        # This is a placeholder until `identify_predicted` gets the real event.
+        key = self.predicted_key = predicted.key
+        self._loaded_by_key[key] = predicted
+        # This is a placeholder until `complete_predicted` gets the real event.
         self._journals[key] = [Event(1, self.now, "run.started")]
         return True
 
-    def commit_predicted(self, statement: SqlStatement) -> Result:
+    def commit_predicted(self, statement: SqlStatement) -> StatementResult:
         """Commit the claim of the predicted run, and read the rest of that run in the same round trip.
 
         Returns the result of `statement`, which has no rows if the prediction was wrong.
         """
         result, identity = self.connection.execute_all(
-            statement, self.connection.call("identity_of_run", self.predicted)
+            statement, self.connection.statement("identity_of_run", self.predicted_key)
         )
         if result.rows:
-            self.identify_predicted(identity.rows)
+            self.complete_predicted(identity.rows)
         return result
 
-    def identify_predicted(self, rows: list[tuple[Any, ...]]) -> None:
+    def complete_predicted(self, rows: list[tuple[Any, ...]]) -> None:
         """Replace the predicted run's placeholders with the row of ``identity_of_run``, once its claim is committed."""
         if not rows:
-            raise OutdatedError()  # The run was deleted after the claim.
-        [(key, run)] = self._runs.items()
+            raise StaleStateError()  # The run was deleted after the claim.
+        [(key, run)] = self._dirty_by_key.items()
         identity, journal = read_identity(key, rows[0])
-        run.before = self._loaded[key] = self._loaded[key].but(**identity)
-        run.state = run.state.but(**identity)
+        run.before = self._loaded_by_key[key] = self._loaded_by_key[key].replace(**identity)
+        run.state = run.state.replace(**identity)
         self.claimed = [(run.state, [*journal, *run.events])]
 
     @property
-    def last_found(self) -> RunState | None:
+    def last_ready_run(self) -> RunState | None:
         """The last ready run that a search has found, in its state before the claim; None if none was found."""
-        return self._loaded[self._locked[-1]] if self._locked else None
+        return self._loaded_by_key[self._locked_ready_keys[-1]] if self._locked_ready_keys else None
 
     def _stored_journal(self, key: int, first: int) -> list[Event]:
         events = self._journals.get(key)
         if events is None:
             events = super()._stored_journal(key, first)
-        dirty_run = self._runs.get(key)
+        dirty_run = self._dirty_by_key.get(key)
         last_stored_event = (
             dirty_run.events[0].number - 1 if dirty_run is not None and dirty_run.events else self.state(key).event
         )
         # The journal is newer than the state, so another process has changed the run.
         if events and events[-1].number > last_stored_event:
-            raise OutdatedError()
+            raise StaleStateError()
         return events
 
     # ------------------------------------------------------------------ writing
 
-    def change_many(self, query: str, rows: Iterable[Sequence[object]]) -> None:
+    def execute_many(self, query: str, rows: Iterable[Sequence[object]]) -> None:
         """Queue a write for each row of arguments. They are sent with the next read or the commit."""
         if batch := list(rows):
-            self.connection.defer(*self._calls(query, batch))
+            self.connection.defer(*self._write_statements(query, batch))
 
-    def try_each(self, query: str, rows: Sequence[Sequence[object]]) -> list[bool]:
+    def try_execute_many(self, query: str, rows: Sequence[Sequence[object]]) -> list[bool]:
         changed = (
-            [result.changed > 0 for result in self.connection.execute_all(*self._calls(query, rows))] if rows else []
+            [result.rowcount > 0 for result in self.connection.execute_all(*self._write_statements(query, rows))]
+            if rows
+            else []
         )
         self._has_changed_rows |= any(changed)
         return changed
 
-    def _calls(self, query: str, rows: Sequence[Sequence[object]]) -> list[SqlStatement]:
+    def _write_statements(self, query: str, rows: Sequence[Sequence[object]]) -> list[SqlStatement]:
         """Begin the transaction, record a write, and return its statement for each row of arguments."""
         # Before the first large value, switch to a faster compression method if the server has it.
-        if query == "add_value" and query not in self._changes:
-            self.connection.defer(self.connection.call("prefer_lz4"))
-        self._changes.add(query)
-        self._reads.note_write(query, rows)
+        if query == "add_value" and query not in self._write_queries:
+            self.connection.defer(self.connection.statement("prefer_lz4"))
+        self._write_queries.add(query)
+        self._reads.record_write(query, rows)
         if query == "hold_run":
-            self._held.update(key for (key,) in rows)
+            self._held_keys.update(key for (key,) in rows)
         self.connection.begin()
-        return [self.connection.call(query, *row) for row in rows]
+        return [self.connection.statement(query, *row) for row in rows]
 
     def lock(self, *names: str) -> None:
         """Take named advisory locks until the transaction ends, without risking a deadlock.
 
         A batch takes locks in the order of its operations, so two batches could deadlock, which would stall both
         processes for a second. A transaction that already holds a lock therefore waits only 10 ms for another, and
-        otherwise fails and is repeated. For a while after such a failure, the store sets `takes_turn`: transactions
+        otherwise fails and is repeated. For a while after such a failure, the store sets `uses_turn_lock`: transactions
         then take the turn lock first, and may wait without limit, because only one of them holds it at a time. Waiting
         for the lock of the audit log is always safe, because it is taken last.
         """
         new_names = [name for name in names if name not in self._locks]
         if not new_names:
             return
-        if self.takes_turn and not self._locks and new_names != [_AUDIT]:
-            new_names.insert(0, _TURN)
+        if self.uses_turn_lock and not self._locks and new_names != [_AUDIT_LOCK]:
+            new_names.insert(0, _TURN_LOCK)
         self._locks.update(new_names)
         # What was read before the lock may have been changed by its previous holder. Reserved message keys may be lower
         # than those that the holder has used.
         self._reads.clear()
         self._message_keys = []
-        may_wait = self.takes_turn or len(self._locks) == 1 or new_names == [_AUDIT]
-        self.may_give_way |= not may_wait
-        qualified = texts([f"osprotocol {self._schema} {name}" for name in new_names])
-        self.connection.defer(SqlStatement(_LOCK if may_wait else _LOCK_OR_GIVE_WAY, (qualified,)))
+        may_wait = self.uses_turn_lock or len(self._locks) == 1 or new_names == [_AUDIT_LOCK]
+        self.uses_short_lock_timeout |= not may_wait
+        qualified = text_array([f"osprotocol {self._schema} {name}" for name in new_names])
+        self.connection.defer(SqlStatement(_LOCK if may_wait else _LOCK_WITH_SHORT_TIMEOUT, (qualified,)))
 
     @contextmanager
     def savepoint(self) -> Iterator[None]:
@@ -432,7 +443,7 @@ class PostgresTransaction(Transaction):
 
     def next_run_key(self) -> int:
         """Return the key for a new run, which is higher than those of all runs that the transaction has loaded."""
-        return self._keys.next(self.now, max(self._loaded, default=0))
+        return self._keys.next(self.now, max(self._loaded_by_key, default=0))
 
     def next_request_key(self) -> int:
         return self.next_run_key()
@@ -440,7 +451,9 @@ class PostgresTransaction(Transaction):
     def next_message_key(self) -> int:
         """Return the key for a new message. One round trip reserves as many keys as the batch has operations."""
         if not self._message_keys:
-            self._message_keys = self.keys("next_message_keys", f'"{self._schema}".messages_key_seq', self._operations)
+            self._message_keys = self.keys(
+                "next_message_keys", f'"{self._schema}".messages_key_seq', self._operation_count
+            )
         return self._message_keys.pop()
 
     def leave_tombstone(self, removed: int) -> None:
@@ -450,32 +463,32 @@ class PostgresTransaction(Transaction):
         deleted by number.
         """
         # Several deletions can share an instant, for example in one batch, but their numbers must differ.
-        last_number = dict(self.rows("latest_events", numbers([0]))).get(0, 0)
+        last_number = dict(self.rows("latest_events", bigint_array([0]))).get(0, 0)
         event = Event(max(self.now, last_number + 1), self.now, "runs.deleted", value=encode({"runs": removed}))
         sequence = f'"{self._schema}".journal_ids'
         self.execute("forget_events", 0, 0, self.now - _TOMBSTONE_KEPT_US)
         self.execute("leave_tombstone", sequence, event.number, event.at, event.type, event.value, checksum(0, event))
 
     def check_unchanged(self) -> None:
-        """Raise `OutdatedError` if another process has changed a run whose possibly stale state was used.
+        """Raise `StaleStateError` if another process has changed a run whose possibly stale state was used.
 
         A state may be stale if it came from the cache, or was read before its row was locked. A run that gets a new
         event needs no check, because that event conflicts with any event that the state lacked.
         """
-        maybe_stale = self.known.used | (self._loaded.keys() & self._held)
+        maybe_stale = self.tracked_cache.used | (self._loaded_by_key.keys() & self._held_keys)
         if not maybe_stale:
             return
-        written = {key for key, dirty_run in self._runs.items() if dirty_run.events}
+        written = {key for key, dirty_run in self._dirty_by_key.items() if dirty_run.events}
         event_by_key = {key: state.event for key in maybe_stale - written if (state := self.get(key)) is not None}
         if event_by_key and dict(self.connection.rows("latest_events", ([*event_by_key],))) != event_by_key:
-            raise OutdatedError()
+            raise StaleStateError()
 
     def write(self) -> None:
         """Write the large values and the audit records, which cannot be part of `last_statement`."""
-        if self._has_large:
-            self._write_large()
+        if self._has_large_values:
+            self._write_large_values()
         if self._audit:
-            self.lock(_AUDIT)
+            self.lock(_AUDIT_LOCK)
             self._last_audit = self._write_audit()
 
     def last_statement(self, *, is_synced: bool) -> SqlStatement | None:
@@ -485,23 +498,23 @@ class PostgresTransaction(Transaction):
         """
         if not self.has_rows():
             return None
-        statement = CommitStatement(self._runs.values())
-        statement.add("events", [(run, *event, checksum(run, event)) for run, event in self._rows])
+        statement = CommitStatement(self._dirty_by_key.values())
+        statement.add("events", [(run, *event, checksum(run, event)) for run, event in self._new_events])
         if self._requests or self._logs or self._replies:
             statement.add("requests", list(self._requests.values()))
             statement.add("logs", self._logs)
             statement.add("replies", [(key, digest, run, self.now) for key, (digest, run) in self._replies.items()])
-        assert self._unless is None or not self._reads.has_writes, "nothing is changed after an assumption"
-        return None if statement.is_empty else statement.finished(self._schema, self._unless, is_synced=is_synced)
+        assert self._guard is None or not self._reads.has_writes, "nothing is changed after an assumption"
+        return None if statement.is_empty else statement.build(self._schema, self._guard, is_synced=is_synced)
 
-    def before(self, key: int) -> RunState | None:
+    def loaded_state(self, key: int) -> RunState | None:
         """Return a run's state as the transaction read it from the database; None if it was not read from there."""
-        return self._loaded.get(key)
+        return self._loaded_by_key.get(key)
 
     @property
     def has_deleted(self) -> bool:
         """Whether the transaction deletes runs."""
-        return "leave_tombstone" in self._changes
+        return "leave_tombstone" in self._write_queries
 
     def notify_payload(self, worker_key: int | None) -> NotifyPayload | None:
         """Return the notification about this commit for other processes; None if there is nothing to announce.
@@ -509,36 +522,38 @@ class PostgresTransaction(Transaction):
         `worker_key` is that of this process's worker, or None in a client. The notification is urgent unless it only
         reports the progress of runs that stay with that worker and have no open requests.
         """
-        write_queries = self._changes
-        payload = NotifyPayload(has_deleted=self.has_deleted, has_workers=not write_queries.isdisjoint(_WORKER_QUERIES))
-        is_only_progress = worker_key is not None and not (
-            payload.has_deleted or payload.has_workers or "put_schedule" in write_queries
+        write_queries = self._write_queries
+        payload = NotifyPayload(
+            has_deleted=self.has_deleted, has_worker_changes=not write_queries.isdisjoint(_WORKER_QUERIES)
         )
-        for dirty_run in self._runs.values():
+        is_only_progress = worker_key is not None and not (
+            payload.has_deleted or payload.has_worker_changes or "put_schedule" in write_queries
+        )
+        for dirty_run in self._dirty_by_key.values():
             if dirty_run.events:
-                payload.note(dirty_run.state, dirty_run.events[0].number)
+                payload.add_changed_run(dirty_run.state, dirty_run.events[0].number)
                 is_only_progress = (
                     is_only_progress and dirty_run.state.owner == worker_key and not dirty_run.state.open_requests
                 )
-        if payload.ready:
+        if payload.ready_count:
             # Each worker's fair share is a part of the whole batch, including the runs that this worker took.
-            payload.ready += len(self.claimed)
+            payload.ready_count += len(self.claimed)
         # Another worker that searched while these rows were locked has skipped them, so they are announced again.
-        for key in self._locked:
-            if key not in self._runs:
-                payload.note_ready(self._loaded[key])
+        for key in self._locked_ready_keys:
+            if key not in self._dirty_by_key:
+                payload.add_ready_run(self._loaded_by_key[key])
         for ready_at, due_at in self._held_times:
-            payload.note_held(ready_at, due_at)
-        payload.note_due(self.step_limit_due_at)
+            payload.add_locked_run(ready_at, due_at)
+        payload.add_timer(self.step_limit_due_at)
         if "put_schedule" in write_queries:
             # A timer that is due at once makes the workers read the schedule's real due time.
             payload.due_at = self.now
         if payload == NotifyPayload():
             return None
-        payload.is_urgent = bool(payload.ready) or not is_only_progress
+        payload.is_urgent = bool(payload.ready_count) or not is_only_progress
         return payload
 
-    def rests_on_reads(self, operations: list[Operation]) -> bool:
+    def depends_on_reads(self, operations: list[Operation]) -> bool:
         """Return whether the batch has an outcome that depends on reads, although it may write nothing.
 
         An example is a rejected command. A commit without writes does not wait for the synchronous standby, so the
@@ -546,16 +561,16 @@ class PostgresTransaction(Transaction):
         """
         if self.has_rows() or self._has_changed_rows:
             return False
-        return bool(self._runs) or any(operation.force_sync or operation.error for operation in operations)
+        return bool(self._dirty_by_key) or any(operation.force_sync or operation.error for operation in operations)
 
-    def is_in(self, connection: Connection) -> bool:
+    def was_committed(self, connection: Connection) -> bool:
         """Return whether this transaction was committed, although no acknowledgment arrived.
 
         This looks for its last event, or else its last audit record. A transaction with neither counts as not
         committed.
         """
-        if self._rows:
-            run, event = self._rows[-1]
+        if self._new_events:
+            run, event = self._new_events[-1]
             return connection.rows("checksum_of_event", (run, event.number)) == [(checksum(run, event),)]
         if self._last_audit is None:
             return False

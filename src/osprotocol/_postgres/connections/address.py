@@ -18,20 +18,22 @@ from psycopg.pq import Conninfo
 from osprotocol._foundation.urls import PASSWORD_SETTING, is_postgres
 from osprotocol.errors import InvalidOptionError
 
-ESCAPES: Final = "in a password, write @ as %40, / as %2F, ? as %3F, & as %26 and % as %25"
+ESCAPING_ADVICE: Final = "in a password, write @ as %40, / as %2F, ? as %3F, & as %26 and % as %25"
 """The advice in errors about a URL whose password may contain special characters."""
 _SCHEMA: Final = re.compile(r"[a-z_][a-z0-9_]{0,49}")
-_START: Final = re.compile(r"(\w+?)(?:\+\w+)?://")
+_SCHEME: Final = re.compile(r"(\w+?)(?:\+\w+)?://")
 """Matches the scheme, with SQLAlchemy's optional driver name as in ``postgresql+asyncpg://``."""
 _HOST: Final = r"(?:\[[\w:.%]+\]|[\w.%-]*)(?::[0-9]{0,5})?"
-_PLACE: Final = re.compile(rf"(?P<hosts>{_HOST}(?:,{_HOST})*)(?:/(?P<database>[^?]*))?(?:\?(?P<query>.*))?", re.DOTALL)
+_LOCATION: Final = re.compile(
+    rf"(?P<hosts>{_HOST}(?:,{_HOST})*)(?:/(?P<database>[^?]*))?(?:\?(?P<query>.*))?", re.DOTALL
+)
 """Matches what follows the credentials: one or more hosts with optional ports, the database, and the query string."""
 _SECRET_KEY: Final = re.compile("pass|pwd|secret|key|listen", re.IGNORECASE)
 """Matches the names of parameters whose values may contain a password."""
 _LIBPQ_NAMES: Final = {"ssl": "sslmode", "timeout": "connect_timeout", "database": "dbname"}
 """libpq's name for each parameter that asyncpg or pg8000 names differently."""
 _SSL_MODES: Final = {"true": "require", "false": "disable"}
-_OF_OTHER_DRIVERS: Final = frozenset(
+_IGNORED_PARAMETERS: Final = frozenset(
     (
         *("prepared_statement_cache_size", "statement_cache_size", "max_cached_statement_lifetime"),
         *("max_cacheable_statement_size", "command_timeout", "async_fallback", "prepare_threshold", "plugin"),
@@ -49,7 +51,7 @@ class Address(NamedTuple):
         schema: the schema of osprotocol's tables.
         listen: another URL of the same database, for the connection that receives notifications. It is empty to use
             `url`, and "off" to poll instead.
-        shown: the URL without the password, for messages.
+        display_url: the URL without the password, for messages.
         is_ambiguous: whether what was parsed as host and database may really be part of the password, as in
             ``user:12/ab@host``. Messages must then not show them.
     """
@@ -57,14 +59,14 @@ class Address(NamedTuple):
     url: str
     schema: str
     listen: str
-    shown: str
+    display_url: str
     is_ambiguous: bool = False
 
     def __repr__(self) -> str:
-        return f"<{self.shown}>"
+        return f"<{self.display_url}>"
 
 
-def read_address(url: str) -> Address:
+def parse_address(url: str) -> Address:
     """Parse a URL of the form ``postgresql://USER:PASSWORD@HOST:PORT/DATABASE?schema=osp``.
 
     ``schema`` defaults to ``osp``. ``listen`` is for use with a pooler such as PgBouncer, which does not deliver
@@ -73,26 +75,33 @@ def read_address(url: str) -> Address:
     Raises:
         InvalidOptionError: the URL is malformed, or the schema's name would have to be quoted.
     """
-    scheme_match = _START.match(url)
+    scheme_match = _SCHEME.match(url)
     if scheme_match is None:
-        raise _invalid("must begin with postgresql://")
-    credentials, location = _split(url[scheme_match.end() :])
+        raise _invalid_url_error("must begin with postgresql://")
+    credentials, location = _split_credentials(url[scheme_match.end() :])
     hosts, database = location["hosts"], location["database"]
     if any(int(port) > 65_535 for port in re.findall(r":([0-9]+)(?:,|$)", hosts)):
-        raise _invalid("has a port over 65535")
-    parameters = _settings(location["query"] or "")
+        raise _invalid_url_error("has a port over 65535")
+    parameters = _parse_parameters(location["query"] or "")
     schema, listen = parameters.pop("schema", "osp"), parameters.pop("listen", "")
     user, colon, password = (credentials or "").partition(":")
     # These parts may appear in error messages, so a misplaced password must not end up in one of them.
-    visible_parts = (user, database or "", schema, *(text for key, text in parameters.items() if not _is_free(key)))
+    visible_parts = (
+        user,
+        database or "",
+        schema,
+        *(text for key, text in parameters.items() if not _allows_any_text(key)),
+    )
     if any(PASSWORD_SETTING.search(text) for text in visible_parts):
-        raise _invalid("has password= inside another part; put '?' before the first parameter and '&' before others")
+        raise _invalid_url_error(
+            "has password= inside another part; put '?' before the first parameter and '&' before others"
+        )
     if not _SCHEMA.fullmatch(schema):
         raise InvalidOptionError("url", f"the schema name {schema[:80]!r} is not valid; use a-z, 0-9 and _")
 
     is_ambiguous = "@" in (database or "")
     if is_postgres(listen):
-        listen_address = read_address(listen)
+        listen_address = parse_address(listen)
         listen, is_ambiguous = listen_address.url, is_ambiguous or listen_address.is_ambiguous
     scheme, path = f"{scheme_match[1].lower()}://", "" if database is None else f"/{database}"
     display_url = scheme + ("..." if is_ambiguous else f"{'' if credentials is None else f'{user}@'}{hosts}{path}")
@@ -106,16 +115,16 @@ def read_address(url: str) -> Address:
     )
 
 
-def _invalid(problem: str) -> InvalidOptionError:
+def _invalid_url_error(problem: str) -> InvalidOptionError:
     return InvalidOptionError("url", f"{problem}; the form is postgresql://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE")
 
 
-def _split(after_scheme: str) -> tuple[str | None, re.Match[str]]:
-    """Split a URL without its scheme into ``USER:PASSWORD`` (None if absent) and the `_PLACE` match of the remainder.
+def _split_credentials(after_scheme: str) -> tuple[str | None, re.Match[str]]:
+    """Split a URL without its scheme into ``USER:PASSWORD`` (or None) and the `_LOCATION` match of the rest.
 
     The password need not be escaped. The query string is taken to begin at the first known parameter, and the
     credentials to end at the last ``@`` before that. So ``me:p@ss?x@host/db?schema=a`` has the password ``p@ss?x``. An
-    ``@`` in what looks like the name of the database is left there, and `read_address` marks such an address as
+    ``@`` in what looks like the name of the database is left there, and `parse_address` marks such an address as
     ambiguous.
     """
     parameter_starts = (
@@ -125,14 +134,14 @@ def _split(after_scheme: str) -> tuple[str | None, re.Match[str]]:
     credentials, at_sign, tail = before_query.rpartition("@")
     # For libpq, the first "@" ends the password, and a later one is part of the database's name.
     if at_in_database := re.fullmatch(r"(?:([^@/?]*)@)?([^@/?]*/[^/?]*@[^/?]*)", before_query):
-        location = _PLACE.fullmatch(after_scheme[at_in_database.start(2) :])
+        location = _LOCATION.fullmatch(after_scheme[at_in_database.start(2) :])
         if location is not None:
             return at_in_database[1], location
     if re.search(r"\?.*=", credentials, re.DOTALL) or re.search(r"[/?]", credentials.partition(":")[0]):
-        raise InvalidOptionError("url", f"has an '@' after a '/' or after an unknown parameter; {ESCAPES}")
-    location = _PLACE.fullmatch(after_scheme[len(before_query) - len(tail) :])
+        raise InvalidOptionError("url", f"has an '@' after a '/' or after an unknown parameter; {ESCAPING_ADVICE}")
+    location = _LOCATION.fullmatch(after_scheme[len(before_query) - len(tail) :])
     if location is None:
-        raise _invalid("has no valid host and port")
+        raise _invalid_url_error("has no valid host and port")
     return credentials if at_sign else None, location
 
 
@@ -140,15 +149,15 @@ def _split(after_scheme: str) -> tuple[str | None, re.Match[str]]:
 def _known_keys() -> frozenset[str]:
     """Return the names of all URL parameters that libpq, the other drivers or osprotocol know."""
     of_libpq = {option.keyword.decode() for option in Conninfo.parse(b"")}
-    return _OF_OTHER_DRIVERS | of_libpq | {*_LIBPQ_NAMES, "schema", "listen", "requiressl", "unix_sock", "direct_tls"}
+    return _IGNORED_PARAMETERS | of_libpq | {*_LIBPQ_NAMES, "schema", "listen", "requiressl", "unix_sock", "direct_tls"}
 
 
-def _is_free(key: str) -> bool:
+def _allows_any_text(key: str) -> bool:
     """Return whether a parameter's value may be any text, even one that contains ``password=``."""
     return key in ("password", "sslpassword", "options")
 
 
-def _settings(query: str) -> dict[str, str]:
+def _parse_parameters(query: str) -> dict[str, str]:
     """Parse a query string, and return its parameters under libpq's names, without those of other drivers."""
     parameters: dict[str, str] = {}
     hosts: list[str] = []
@@ -157,7 +166,7 @@ def _settings(query: str) -> dict[str, str]:
         key, equals_sign, value = (_decoded(part.replace("+", " ")) for part in pair.partition("="))
         # libpq would quote an unknown parameter in its error, but this one may be the rest of a password with an "&".
         if not equals_sign or (key not in _known_keys() and (follows_secret or not key.isidentifier())):
-            raise InvalidOptionError("url", f"has a parameter that is not a known name=value; {ESCAPES}")
+            raise InvalidOptionError("url", f"has a parameter that is not a known name=value; {ESCAPING_ADVICE}")
         follows_secret = follows_secret or _SECRET_KEY.search(key) is not None
         if key == "host":
             hosts.append(value)
@@ -165,7 +174,7 @@ def _settings(query: str) -> dict[str, str]:
             parameters["host"], _, parameters["port"] = value.partition("/.s.PGSQL.")
         elif key == "direct_tls":
             parameters |= {"sslnegotiation": "direct"} if value.lower() in ("true", "1") else {}
-        elif key not in _OF_OTHER_DRIVERS:
+        elif key not in _IGNORED_PARAMETERS:
             parameters[_LIBPQ_NAMES.get(key, key)] = _SSL_MODES.get(value.lower(), value) if key == "ssl" else value
     return parameters | _hosts_and_ports(hosts)
 
@@ -187,7 +196,7 @@ def _decoded(part: str) -> str:
     """
     text = unquote(part, errors="surrogateescape")
     if re.search("[\x00\ud800-\udfff]", text):
-        raise InvalidOptionError("url", f"has a NUL character, or bytes that are not UTF-8; {ESCAPES}")
+        raise InvalidOptionError("url", f"has a NUL character, or bytes that are not UTF-8; {ESCAPING_ADVICE}")
     return text
 
 

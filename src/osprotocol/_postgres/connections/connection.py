@@ -3,7 +3,7 @@
 `Connection` wraps a psycopg connection, and sends statements through a `Pipeline` so that several share a round trip.
 It behaves the same on a direct connection and behind a pooler such as PgBouncer, which may run each transaction in a
 different server session. A named query is one from the ``sql`` folders, which `Queries` translates for the schema. The
-methods raise psycopg's errors, which callers convert with `translated` or `failure_of`.
+methods raise psycopg's errors, which callers convert with `translating_errors` or `translate_error`.
 """
 
 from __future__ import annotations
@@ -26,13 +26,19 @@ from psycopg.types.numeric import Int8Dumper
 from psycopg.types.string import StrDumper
 
 from osprotocol._foundation.clock import monotonic_s
-from osprotocol._postgres.connections.address import ESCAPES, Address
-from osprotocol._postgres.connections.arrays import NO_NUL, Numbers, NumbersDumper, Texts, TextsDumper
-from osprotocol._postgres.connections.pipeline import Dumped, Pipeline, Result, SqlStatement
+from osprotocol._postgres.connections.address import ESCAPING_ADVICE, Address
+from osprotocol._postgres.connections.arrays import (
+    NUL_REPLACEMENT,
+    BigintArray,
+    BigintArrayDumper,
+    TextArray,
+    TextArrayDumper,
+)
+from osprotocol._postgres.connections.pipeline import DumpedStatement, Pipeline, SqlStatement, StatementResult
 from osprotocol._postgres.connections.settings import (
-    KEPT_PLANS,
+    GENERIC_PLANS,
     NO_TIMEOUTS,
-    REQUIRED,
+    REQUIRED_SETTINGS,
     TRANSACTION_DEFAULTS,
     no_session_timeouts,
     set_config,
@@ -40,9 +46,9 @@ from osprotocol._postgres.connections.settings import (
 from osprotocol._postgres.queries import Queries
 from osprotocol.errors import EngineError, OSProtocolError, StorageFullError, StoreError
 
-_OLDEST_SERVER = 14
+_MIN_SERVER_VERSION = 14
 """The oldest major version of PostgreSQL that is supported."""
-_SETTINGS: dict[str, Any] = {
+_DEFAULT_PARAMETERS: dict[str, Any] = {
     "connect_timeout": 10,
     # A machine that vanishes does not close its connections. These settings detect that in about 15 s, not minutes.
     "keepalives_idle": 5,
@@ -54,29 +60,29 @@ _SETTINGS: dict[str, Any] = {
 """The defaults of libpq's connection parameters. The URL can override them."""
 _GROWTH_CHECK_S = 0.1
 """The total time spent waiting for the server after which a connection checks if tables have outgrown its plans."""
-_MOST_UNSENT_BYTES = 8 << 20
+_MAX_DEFERRED_BYTES = 8 << 20
 """Deferred statements are sent early beyond this size. libpq buffers a whole round trip, and never shrinks that
 buffer."""
 _BEGIN = SqlStatement("BEGIN")
 _COMMIT = SqlStatement("COMMIT")
-_SERVER = "extract(epoch FROM pg_catalog.pg_postmaster_start_time())::pg_catalog.text"
+_SERVER_START_TIME = "extract(epoch FROM pg_catalog.pg_postmaster_start_time())::pg_catalog.text"
 """An SQL expression for the server's start time, which identifies the server."""
-_OTHER_SERVER = "osprotocol.the_server_has_changed"
+_SERVER_CHANGED_SETTING = "osprotocol.the_server_has_changed"
 """The name of a setting that does not exist. A transaction reads it on purpose, to fail if the server has changed."""
-_WHO = f"""
-SELECT pg_backend_pid(), {_SERVER}, pg_is_in_recovery(),
+_IDENTIFY_SESSION = f"""
+SELECT pg_backend_pid(), {_SERVER_START_TIME}, pg_is_in_recovery(),
        current_setting('default_transaction_read_only')::boolean
 """
 """Returns the backend pid, the server's identity, whether it is a standby, and whether sessions default to read-
 only."""
-CANCELLED = (errors.QueryCanceled, errors.LockNotAvailable)
+CANCEL_ERRORS = (errors.QueryCanceled, errors.LockNotAvailable)
 """The errors from ``statement_timeout``, ``lock_timeout`` and ``pg_cancel_backend``. The transaction had no effect."""
 _STANDBY_WAIT = "SyncRepWaitForLSN"
 """The function in PostgreSQL that warns when a commit's wait for the synchronous standby was cancelled.
 
 The warning is recognized by this source, because it has no error code of its own and its text is localized.
 """
-_ONLY_READS = "the server is read-only; connect to the primary server"
+_READ_ONLY_MESSAGE = "the server is read-only; connect to the primary server"
 _log = logging.getLogger("osprotocol")
 _ADVICE = (
     ("read-only", "only standby servers answer; connect to the primary server, or wait until there is one"),
@@ -88,10 +94,10 @@ _ADVICE = (
     ("too many|connection slots are reserved", "raise max_connections, or use a connection pooler"),
 )
 """Patterns for the reason of a failed connection, each with its advice. The most specific come first."""
-_ADVICE_IF_UNLISTED = "check the user and sslmode in the URL, or allow this machine in pg_hba.conf"
+_ADVICE_IF_HBA_REJECTS = "check the user and sslmode in the URL, or allow this machine in pg_hba.conf"
 """The advice if no entry of ``pg_hba.conf`` admits the connection."""
 _ADVICE_IF_UNREACHABLE = "is PostgreSQL running there, and can this machine reach it?"
-_CUT_IN_HANDSHAKE = re.compile("closed the connection unexpectedly|SSL SYSCALL error")
+_LOST_IN_HANDSHAKE = re.compile("closed the connection unexpectedly|SSL SYSCALL error")
 """Matches the error of a connection that was lost during its handshake. libpq has no error codes for that phase."""
 
 
@@ -99,7 +105,7 @@ class CutError(psycopg.OperationalError):
     """The cause of a `StoreError` if the server had responded, and the connection was then lost during its setup."""
 
 
-class _TruthDumper(Int8Dumper):
+class _BoolAsIntDumper(Int8Dumper):
     """Sends booleans as the integers 0 and 1, as our tables store them."""
 
     def dump(self, obj: Any) -> Any:
@@ -123,41 +129,41 @@ class Connection:
 
     Attributes:
         session: the underlying psycopg connection.
-        shown: the URL without the password, for messages.
+        display_url: the URL without the password, for messages.
         server: the server's start time, which distinguishes it from other servers, and from itself before a restart.
-        backend: the pid of the server process that handled the first statement.
+        backend_pid: the pid of the server process that handled the first statement.
         is_pooled: whether a pooler is in between, so that the next transaction may run in another session.
         replans: whether the connection discards its cached plans when a table has grown. This needs a migrated schema.
-        asked_at: when the statement that awaits its response was sent, on the monotonic clock; infinity if there is
-            none.
+        waiting_since: when the statement that awaits its response was sent, on the monotonic clock; infinity if there
+            is none.
     """
 
     def __init__(self, address: Address, queries: Queries, *, url: str | None = None) -> None:
-        self.shown = address.shown
-        self.asked_at = inf
+        self.display_url = address.display_url
+        self.waiting_since = inf
         self.is_pooled = True  # This is the safe assumption until the server has been queried.
         self._queries = queries
         self._mode = "READ COMMITTED"
         # The deferred statements, which may include BEGIN. They are sent ahead of the next statement.
-        self._unsent: list[Dumped] = []
-        self._unsent_bytes = 0
+        self._deferred: list[DumpedStatement] = []
+        self._deferred_bytes = 0
         self._keeps_plans = self._waits_for_standby = False
         self.replans, self._waited_s, self._table_sizes = False, 0.0, ""
         self.session = _connect(address, url or address.url)
         # Behind a pooler, the SQL that makes a transaction fail if it has reached another server.
         self._server_check = ""
         # The server functions that have sent warnings, among which `_exchange` looks for `_STANDBY_WAIT`.
-        warned_by = self._warned_by = set[str | None]()
+        warned_by = self._warning_sources = set[str | None]()
         self.session.add_notice_handler(lambda notice: warned_by.add(notice.source_function))
         adapters = self.session.adapters
         adapters.register_dumper(int, Int8Dumper)
-        adapters.register_dumper(bool, _TruthDumper)
+        adapters.register_dumper(bool, _BoolAsIntDumper)
         adapters.register_dumper(str, StrDumper)
-        adapters.register_dumper(Numbers, NumbersDumper)
-        adapters.register_dumper(Texts, TextsDumper)
+        adapters.register_dumper(BigintArray, BigintArrayDumper)
+        adapters.register_dumper(TextArray, TextArrayDumper)
         self._pipeline = Pipeline(self.session)
         with self.setting_up():
-            self._look_at_server()
+            self._inspect_server()
 
     @contextlib.contextmanager
     def setting_up(self) -> Iterator[None]:
@@ -166,7 +172,7 @@ class Connection:
         If the connection was lost, the `StoreError` gets a `CutError` as its cause, so that callers can try again.
         """
         try:
-            with translated(self.shown):
+            with translating_errors(self.display_url):
                 yield
         except BaseException as error:
             was_lost = self.is_lost
@@ -175,28 +181,33 @@ class Connection:
                 raise error from CutError(error.detail)
             raise
 
-    def _look_at_server(self) -> None:
+    def _inspect_server(self) -> None:
         """Reject an unsuitable server, detect a pooler, and apply the settings if the connection is direct."""
         info = self.session.info
-        if info.server_version < 10_000 * _OLDEST_SERVER:
+        if info.server_version < 10_000 * _MIN_SERVER_VERSION:
             version = info.parameter_status("server_version")
-            raise EngineError(self.shown, f"PostgreSQL {version} is too old; upgrade to {_OLDEST_SERVER} or newer")
+            raise EngineError(
+                self.display_url, f"PostgreSQL {version} is too old; upgrade to {_MIN_SERVER_VERSION} or newer"
+            )
         encoding = info.parameter_status("server_encoding")
         if encoding not in (None, "UTF8"):
-            raise EngineError(self.shown, f"the database has the encoding {encoding}; create it with ENCODING 'UTF8'")
-        [(backend, server, is_standby, is_read_only)] = self.execute(_WHO).rows
+            raise EngineError(
+                self.display_url, f"the database has the encoding {encoding}; create it with ENCODING 'UTF8'"
+            )
+        [(backend, server, is_standby, is_read_only)] = self.execute(_IDENTIFY_SESSION).rows
         if is_standby:
-            raise StoreError(self.shown, _ONLY_READS)
-        self.backend: int = backend
+            raise StoreError(self.display_url, _READ_ONLY_MESSAGE)
+        self.backend_pid: int = backend
         self.server: str = server
         # A pooler reports a made-up pid in the handshake.
-        self.is_pooled = self.backend != info.backend_pid
+        self.is_pooled = self.backend_pid != info.backend_pid
         if not self.is_pooled:
-            self.execute(set_config(REQUIRED | TRANSACTION_DEFAULTS, is_local=False))
+            self.execute(set_config(REQUIRED_SETTINGS | TRANSACTION_DEFAULTS, is_local=False))
             self._pipeline.prepares = True
             return
         self._server_check = (
-            f", pg_catalog.current_setting(CASE WHEN {_SERVER} <> '{server}' THEN '{_OTHER_SERVER}' END)"
+            f", pg_catalog.current_setting(CASE WHEN {_SERVER_START_TIME} <> '{server}' "
+            f"THEN '{_SERVER_CHANGED_SETTING}' END)"
         )
         # READ WRITE is added only if needed: a standby rejects it, and a pooler may lead to one during a failover.
         if is_read_only:
@@ -208,14 +219,14 @@ class Connection:
         Behind a pooler, this has no effect.
         """
         if not self.is_pooled and not self._keeps_plans:
-            self.execute(set_config(KEPT_PLANS, is_local=False))
+            self.execute(set_config(GENERIC_PLANS, is_local=False))
             self._keeps_plans = self.replans = True
 
-    def execute(self, sql: str, arguments: Sequence[object] = ()) -> Result:
+    def execute(self, sql: str, arguments: Sequence[object] = ()) -> StatementResult:
         """Execute one SQL statement as it is, without translating it through `Queries`."""
         return self.execute_all(SqlStatement(sql, arguments))[0]
 
-    def execute_all(self, *statements: SqlStatement) -> list[Result]:
+    def execute_all(self, *statements: SqlStatement) -> list[StatementResult]:
         """Execute statements in one round trip, and return the result of each.
 
         Outside a transaction they form one of their own, which is repeated without timeouts if the server cancels it.
@@ -223,10 +234,10 @@ class Connection:
         if self.in_transaction:
             return self._exchange(statements)
         try:
-            return self._alone(statements, {}) if self.is_pooled else self._exchange(statements)
-        except CANCELLED as error:
-            log_repeat(self.shown, "statement", error)
-            return self._alone(statements, NO_TIMEOUTS)
+            return self._execute_in_own_transaction(statements, {}) if self.is_pooled else self._exchange(statements)
+        except CANCEL_ERRORS as error:
+            log_repeat(self.display_url, "statement", error)
+            return self._execute_in_own_transaction(statements, NO_TIMEOUTS)
 
     def defer(self, *statements: SqlStatement) -> None:
         """Queue statements whose results are not needed, beginning a transaction if none is open.
@@ -236,35 +247,35 @@ class Connection:
         self.begin()
         # All are converted first, so that none is queued if an argument is rejected.
         for dumped in [*map(self._pipeline.dump, statements)]:
-            self._unsent.append(dumped)
+            self._deferred.append(dumped)
             _, values, _ = dumped
-            self._unsent_bytes += sum(map(len, filter(None, values)))
-            if self._unsent_bytes > _MOST_UNSENT_BYTES:
+            self._deferred_bytes += sum(map(len, filter(None, values)))
+            if self._deferred_bytes > _MAX_DEFERRED_BYTES:
                 self._send_deferred()
 
-    def _exchange(self, statements: Sequence[SqlStatement], optional: int = 0) -> list[Result]:
+    def _exchange(self, statements: Sequence[SqlStatement], optional: int = 0) -> list[StatementResult]:
         """Send the deferred statements and then `statements` in one round trip, and return the results of the latter.
 
         The last `optional` statements may fail without an error being raised. Their results are then missing.
         """
         dumped = [self._pipeline.dump(statement) for statement in statements]
-        deferred, self._unsent, self._unsent_bytes = self._unsent, [], 0
+        deferred, self._deferred, self._deferred_bytes = self._deferred, [], 0
         checks_growth = self.replans and self._waited_s >= _GROWTH_CHECK_S and not self.in_transaction
         if checks_growth:
-            deferred.append(self._pipeline.dump(self.call("replan_if_grown", self._table_sizes)))
-        self.asked_at = monotonic_s()
+            deferred.append(self._pipeline.dump(self.statement("replan_if_grown", self._table_sizes)))
+        self.waiting_since = monotonic_s()
         try:
             results, error = self._pipeline.exchange(deferred + dumped)
         finally:
-            self._waited_s += monotonic_s() - self.asked_at
-            self.asked_at = inf
+            self._waited_s += monotonic_s() - self.waiting_since
+            self.waiting_since = inf
         if checks_growth and error is None:
             self._waited_s, [(self._table_sizes,)] = 0.0, results[len(deferred) - 1].rows
-        if isinstance(error, errors.UndefinedObject) and _OTHER_SERVER in str(error):
+        if isinstance(error, errors.UndefinedObject) and _SERVER_CHANGED_SETTING in str(error):
             self.close()
             raise psycopg.OperationalError("the pooler leads to another server now")
         # The commit is visible, but its wait for the standby was cancelled. Wait again before reporting success.
-        if _STANDBY_WAIT in self._warned_by and not self._waits_for_standby:
+        if _STANDBY_WAIT in self._warning_sources and not self._waits_for_standby:
             self.wait_for_standby()
         if error is not None and len(results) < len(deferred) + len(statements) - optional:
             raise error
@@ -279,10 +290,10 @@ class Connection:
         self._waits_for_standby = True
         try:
             while True:
-                self._warned_by.clear()
-                with contextlib.suppress(*CANCELLED):
+                self._warning_sources.clear()
+                with contextlib.suppress(*CANCEL_ERRORS):
                     has_standby = bool(self.rows("wait_for_standby"))
-                    if _STANDBY_WAIT not in self._warned_by:
+                    if _STANDBY_WAIT not in self._warning_sources:
                         return has_standby
         # Any error is reported as a lost connection. Another kind would imply that the preceding commit had no effect.
         except psycopg.Error as error:
@@ -291,9 +302,11 @@ class Connection:
         finally:
             self._waits_for_standby = False
 
-    def _alone(self, statements: Sequence[SqlStatement], settings: dict[str, str]) -> list[Result]:
+    def _execute_in_own_transaction(
+        self, statements: Sequence[SqlStatement], settings: dict[str, str]
+    ) -> list[StatementResult]:
         """Execute statements in a transaction of their own with additional settings, all in one round trip."""
-        self._unsent = self._opening(self._mode, settings)
+        self._deferred = self._begin_statements(self._mode, settings)
         try:
             return self._exchange([*statements, _COMMIT])[:-1]
         except Exception:
@@ -303,7 +316,7 @@ class Connection:
 
     def commit(
         self, statement: SqlStatement | None, after_commit: SqlStatement | None = None
-    ) -> tuple[Result | None, bool]:
+    ) -> tuple[StatementResult | None, bool]:
         """Execute the last statement of a transaction, commit, and execute `after_commit`, all in one round trip.
 
         Either statement may be None. Returns the result of `statement`, and whether `after_commit` succeeded. If that
@@ -328,15 +341,15 @@ class Connection:
         self.session.execute(sql.encode())
 
     def _send_deferred(self) -> None:
-        if self._unsent:
+        if self._deferred:
             self._exchange(())
 
-    def _opening(self, mode: str, settings: dict[str, str]) -> list[Dumped]:
+    def _begin_statements(self, mode: str, settings: dict[str, str]) -> list[DumpedStatement]:
         """Return the statements that begin a transaction with an isolation mode and additional settings.
 
-        Behind a pooler, they also apply the `REQUIRED` settings and check that the server is still the same.
+        Behind a pooler, they also apply the `REQUIRED_SETTINGS` settings and check that the server is still the same.
         """
-        local_settings = REQUIRED | settings if self.is_pooled else settings
+        local_settings = REQUIRED_SETTINGS | settings if self.is_pooled else settings
         if mode == self._mode and not local_settings:
             return [self._pipeline.dump(_BEGIN)]  # A direct connection has that mode as its default.
         opening = [f"BEGIN ISOLATION LEVEL {mode}"]
@@ -351,10 +364,11 @@ class Connection:
     def rows_of_all(self, needs: Iterable[tuple[str, Sequence[object]]]) -> list[list[tuple[Any, ...]]]:
         """Return the rows of each of several queries, given with their arguments, in one round trip."""
         return [
-            result.rows for result in self.execute_all(*(self.call(query, *arguments) for query, arguments in needs))
+            result.rows
+            for result in self.execute_all(*(self.statement(query, *arguments) for query, arguments in needs))
         ]
 
-    def call(self, query: str, *arguments: object) -> SqlStatement:
+    def statement(self, query: str, *arguments: object) -> SqlStatement:
         """Return the statement for a named query without executing it, for `execute_all` or `defer`."""
         return SqlStatement(self._queries[query], arguments)
 
@@ -367,24 +381,26 @@ class Connection:
             cursor.execute(self._queries[query])
             yield cursor
 
-    def change(self, query: str, arguments: Sequence[object]) -> int:
+    def execute_write(self, query: str, arguments: Sequence[object]) -> int:
         """Execute a named query that writes, and return how many rows it changed."""
-        return self.execute(self._queries[query], arguments).changed
+        return self.execute(self._queries[query], arguments).rowcount
 
-    def fill(self, schema: str, table: str, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
+    def copy_rows(self, schema: str, table: str, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
         """Stream rows into a table with ``COPY``."""
         names = sql.SQL(", ").join(map(sql.Identifier, columns))
         copy_sql = sql.SQL("COPY {} ({}) FROM STDIN").format(sql.Identifier(schema, table), names)
         self._send_deferred()
         with self.session.cursor().copy(copy_sql) as copy:
             for row in rows:
-                copy.write_row([value.replace("\0", NO_NUL) if isinstance(value, str) else value for value in row])
+                copy.write_row(
+                    [value.replace("\0", NUL_REPLACEMENT) if isinstance(value, str) else value for value in row]
+                )
 
     @property
     def in_transaction(self) -> bool:
         """Whether a transaction is open, including one whose ``BEGIN`` is still deferred."""
         is_idle = self._pipeline.is_rolling_back or self.session.pgconn.transaction_status == TransactionStatus.IDLE
-        return bool(self._unsent) or not is_idle
+        return bool(self._deferred) or not is_idle
 
     def begin(self, settings: dict[str, str] | None = None) -> None:
         """Begin a transaction unless one is open. The ``BEGIN`` is deferred until the first statement.
@@ -393,7 +409,7 @@ class Connection:
             settings: override the session's settings in this transaction. They are ignored if one is open already.
         """
         if not self.in_transaction:
-            self._unsent = self._opening(self._mode, settings or {})
+            self._deferred = self._begin_statements(self._mode, settings or {})
 
     def begin_long(self, *, is_snapshot: bool = False) -> None:
         """Begin a transaction with all timeouts turned off, for work such as a migration or a backup.
@@ -402,18 +418,20 @@ class Connection:
             is_snapshot: whether the transaction is read-only, and sees one snapshot of the database throughout.
         """
         mode = "REPEATABLE READ READ ONLY" if is_snapshot else self._mode
-        self._unsent = self._opening(mode, NO_TIMEOUTS | no_session_timeouts(self.session.info.server_version))
+        self._deferred = self._begin_statements(
+            mode, NO_TIMEOUTS | no_session_timeouts(self.session.info.server_version)
+        )
 
     def end(self, command: str) -> None:
         """End the open transaction, if there is one, with the `command` ``COMMIT`` or ``ROLLBACK``."""
         if command == "ROLLBACK":
-            self._unsent = []
+            self._deferred = []
         if self.in_transaction:
             self.execute(command)
 
     def end_snapshot(self) -> None:
         """Roll back a transaction that has only read, without waiting for the server's response."""
-        self._unsent = []
+        self._deferred = []
         if not self.is_lost and self.in_transaction:
             self._pipeline.roll_back()
 
@@ -426,7 +444,7 @@ class Connection:
             yield
             self.execute("RELEASE inner_part")
         except BaseException:
-            self._unsent = []
+            self._deferred = []
             if not self.is_lost:
                 self.execute_all(SqlStatement("ROLLBACK TO inner_part"), SqlStatement("RELEASE inner_part"))
             raise
@@ -451,7 +469,7 @@ class Connection:
         """Whether the connection is closed, by either side."""
         return self.session.closed
 
-    def cut(self) -> None:
+    def abort(self) -> None:
         """Shut the socket down, so that a thread that waits for a response gets an error. Any thread may call this."""
         with (
             contextlib.suppress(psycopg.Error, OSError),
@@ -471,18 +489,22 @@ def _connect(address: Address, url: str) -> psycopg.Connection[Any]:
         parameters = conninfo_to_dict(url)
     except psycopg.Error as error:  # libpq's message quotes what it could not parse, which may be the password.
         quotes_only_a_name = str(error).startswith("invalid URI query parameter") and not address.is_ambiguous
-        problem = _why_not(error) if quotes_only_a_name else f"libpq cannot read the URL; {ESCAPES}"
-        raise StoreError(address.shown, problem) from None
+        problem = (
+            _describe_connect_error(error) if quotes_only_a_name else f"libpq cannot read the URL; {ESCAPING_ADVICE}"
+        )
+        raise StoreError(address.display_url, problem) from None
     try:
-        conninfo = make_conninfo(**(_SETTINGS | parameters | {"client_encoding": "utf8"}))
+        conninfo = make_conninfo(**(_DEFAULT_PARAMETERS | parameters | {"client_encoding": "utf8"}))
         return _open_session(conninfo)
     except psycopg.Error as error:
         if address.is_ambiguous:
-            raise StoreError(address.shown, f"cannot connect, and the URL has an '@' after a '/'; {ESCAPES}") from None
-        problem = _why_not(error)
+            raise StoreError(
+                address.display_url, f"cannot connect, and the URL has an '@' after a '/'; {ESCAPING_ADVICE}"
+            ) from None
+        problem = _describe_connect_error(error)
         if parameters.get("password") == "***":
             problem += " (str() of an SQLAlchemy URL has no password; pass the URL itself)"
-        raise StoreError(address.shown, problem) from error
+        raise StoreError(address.display_url, problem) from error
 
 
 def _open_session(conninfo: str) -> psycopg.Connection[Any]:
@@ -494,7 +516,7 @@ def _open_session(conninfo: str) -> psycopg.Connection[Any]:
     try:
         return connect(conninfo)
     except psycopg.OperationalError as error:
-        if not _CUT_IN_HANDSHAKE.search(str(error)):
+        if not _LOST_IN_HANDSHAKE.search(str(error)):
             raise
     return connect(conninfo)
 
@@ -505,7 +527,7 @@ def log_repeat(display_url: str, kind: str, error: Exception) -> None:
     _log.warning("%s: a %s was cancelled (%s); repeating it without timeouts", display_url, kind, reason)
 
 
-def _why_not(error: psycopg.Error) -> str:
+def _describe_connect_error(error: psycopg.Error) -> str:
     """Condense libpq's error about a failed connection into one line with the reason and advice."""
     lines = [line.strip(" -\t") for line in str(error).splitlines() if line.strip()]
     # libpq reports each of its tries: one for every address of the host, and for each with and without TLS.
@@ -518,20 +540,20 @@ def _why_not(error: psycopg.Error) -> str:
         for reason in reasons:
             if reason not in hba_rejections and re.search(pattern, reason):
                 return f"cannot connect ({reason}); {advice}"
-    advice = _ADVICE_IF_UNLISTED if hba_rejections else _ADVICE_IF_UNREACHABLE
+    advice = _ADVICE_IF_HBA_REJECTS if hba_rejections else _ADVICE_IF_UNREACHABLE
     return f"cannot connect ({'; '.join(dict.fromkeys(reasons))}); {advice}"
 
 
 @contextlib.contextmanager
-def translated(display_url: str) -> Iterator[None]:
+def translating_errors(display_url: str) -> Iterator[None]:
     """Convert psycopg's errors in the block to osprotocol's, whose messages name the database by `display_url`."""
     try:
         yield
     except psycopg.Error as error:
-        raise failure_of(error, display_url) from error
+        raise translate_error(error, display_url) from error
 
 
-def failure_of(error: Exception, display_url: str) -> OSProtocolError:
+def translate_error(error: Exception, display_url: str) -> OSProtocolError:
     """Return the osprotocol error that corresponds to any exception, with advice where there is some."""
     message = str(error).splitlines()[0] if str(error) else type(error).__name__
     match error:
@@ -545,7 +567,7 @@ def failure_of(error: Exception, display_url: str) -> OSProtocolError:
         case errors.DiskFull():
             return StorageFullError(display_url, message)
         case errors.ReadOnlySqlTransaction():
-            return StoreError(display_url, _ONLY_READS)
+            return StoreError(display_url, _READ_ONLY_MESSAGE)
         case psycopg.Error():
             return StoreError(display_url, message)
         case _:

@@ -16,17 +16,17 @@ from math import inf
 from typing import Final
 
 from osprotocol._foundation.clock import monotonic_s, stand_still
-from osprotocol._postgres.connections.connection import Connection, CutError, translated
+from osprotocol._postgres.connections.connection import Connection, CutError, translating_errors
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.errors import EngineError, StoreError
 
 _RETRY_WINDOW_S: Final = 60.0
 """How long to keep reconnecting to a server that was reachable before. Clusters take less time to fail over."""
 _RETRY_EVERY_S: Final = 0.2
-_SLOW_S: Final = 15.0
+_HANGING_AFTER_S: Final = 15.0
 """After a connection has waited this long for a response, the thread checks whether there is a new primary."""
 _CHECK_EVERY_S: Final = 2.0
-_BEHIND_S: Final = 10.0
+_REJECT_BEHIND_S: Final = 10.0
 """How long to reject a server that lacks commits which this process has seen. After that, they count as lost."""
 
 _log = logging.getLogger("osprotocol")
@@ -76,7 +76,7 @@ class Failover:
         self._on_new_server = on_new_server
         # The `Connection.server` of the newest connection.
         self._server: str | None = None
-        self._switching = threading.Lock()
+        self._switch_lock = threading.Lock()
         self._connect = connect
         self._is_behind = is_behind
         # Since when new connections have led to a server that is behind; infinity if the last one did not.
@@ -84,11 +84,11 @@ class Failover:
         self._lock = threading.Lock()
         self._connections: list[Connection] = []
         # When to stop waiting for the server, because the store is closing.
-        self._until = inf
-        self._ended = threading.Event()
+        self._close_deadline = inf
+        self._closed = threading.Event()
         threading.Thread(target=self._watch, name="osprotocol-patience", daemon=True).start()
 
-    def watched(self, connection: Connection) -> Connection:
+    def register(self, connection: Connection) -> Connection:
         """Register a new connection, so that it is aborted if it hangs, and return it.
 
         Connections to any other server are aborted at once, because that server may respond again without the newer
@@ -97,15 +97,15 @@ class Failover:
         Raises:
             StoreError: the connection's own server lacks the newest commits, and is still being rejected.
         """
-        with translated(connection.shown):
+        with translating_errors(connection.display_url):
             is_current = self._check_current(connection)
         with self._lock:
             others = [other for other in self._connections if not other.is_lost]
             self._connections = [*others, connection]
         for other in others:
             if other.server != connection.server:
-                other.cut()
-        with self._switching, translated(connection.shown):
+                other.abort()
+        with self._switch_lock, translating_errors(connection.display_url):
             if not is_current or self._server not in (None, connection.server):
                 self._on_new_server(connection)
             self._server = connection.server
@@ -115,21 +115,23 @@ class Failover:
         """Return whether a connection's server has the newest commits that this process has seen.
 
         Raises:
-            StoreError: the server is behind, and `_BEHIND_S` has not passed yet. The connection is then closed.
+            StoreError: the server is behind, and `_REJECT_BEHIND_S` has not passed yet. The connection is then closed.
         """
         # The same server cannot be behind. If it lacks an event, that was pruned while this process did not listen.
         if connection.server == self._server or not self._is_behind(connection):
             self._behind_since = inf
             return True
         self._behind_since = min(self._behind_since, monotonic_s())
-        if monotonic_s() - self._behind_since < _BEHIND_S:
+        if monotonic_s() - self._behind_since < _REJECT_BEHIND_S:
             connection.close()
-            raise StoreError(connection.shown, "the server lacks the newest commits; another one is taking its place")
+            raise StoreError(
+                connection.display_url, "the server lacks the newest commits; another one is taking its place"
+            )
         return False
 
     def connect(self) -> Connection:
         """Open and register a connection, or raise at once if that fails."""
-        return self.watched(self._connect())
+        return self.register(self._connect())
 
     def reconnect(self) -> Connection:
         """Open and register a connection, retrying while a standby takes over. Never call this on the event loop."""
@@ -138,29 +140,31 @@ class Failover:
             try:
                 return self.connect()
             except EngineError:
-                if monotonic_s() > min(deadline, self._until):
+                if monotonic_s() > min(deadline, self._close_deadline):
                     raise
-            self._ended.wait(_RETRY_EVERY_S)
+            self._closed.wait(_RETRY_EVERY_S)
 
     def set_close_timeout(self, seconds: float) -> None:
         """Stop waiting for the server `seconds` from now."""
-        self._until = monotonic_s() + seconds
+        self._close_deadline = monotonic_s() + seconds
 
-    def end(self) -> None:
+    def close(self) -> None:
         """Stop all retries, and end the background thread."""
-        self._until = 0.0
-        self._ended.set()
+        self._close_deadline = 0.0
+        self._closed.set()
 
     def _watch(self) -> None:
         """Regularly abort hanging connections if their server was replaced, or the close timeout has passed."""
         errors = ErrorLog()
-        while not self._ended.wait(_CHECK_EVERY_S):
+        while not self._closed.wait(_CHECK_EVERY_S):
             with errors.guard("cannot check for a failover"):
                 now = monotonic_s()
-                hanging = [connection for connection in self._connections if now - connection.asked_at > _SLOW_S]
-                if hanging and (now > self._until or self._is_replaced(hanging[0])):
+                hanging = [
+                    connection for connection in self._connections if now - connection.waiting_since > _HANGING_AFTER_S
+                ]
+                if hanging and (now > self._close_deadline or self._is_replaced(hanging[0])):
                     for connection in hanging:
-                        connection.cut()
+                        connection.abort()
 
     def _is_replaced(self, connection: Connection) -> bool:
         """Return whether another server, which is not behind, has become the primary. The same one may only be slow."""

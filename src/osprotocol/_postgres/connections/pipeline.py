@@ -15,14 +15,14 @@ import psycopg
 from psycopg import errors, pq
 from psycopg.adapt import PyFormat, Transformer
 
-_MOST_PREPARED: Final = 500
+_MAX_PREPARED: Final = 500
 """How many different statements a connection tracks for preparing. Further ones are planned each time.
 
 The limit is needed because list views build their own SQL, in many variants.
 """
-_ROWS, _DONE, _END = pq.ExecStatus.TUPLES_OK, pq.ExecStatus.COMMAND_OK, pq.ExecStatus.PIPELINE_SYNC
-_FAILED = pq.ExecStatus.FATAL_ERROR
-_Form = tuple[str, tuple[int, ...]]
+_TUPLES_OK, _COMMAND_OK, _PIPELINE_SYNC = pq.ExecStatus.TUPLES_OK, pq.ExecStatus.COMMAND_OK, pq.ExecStatus.PIPELINE_SYNC
+_FATAL_ERROR = pq.ExecStatus.FATAL_ERROR
+_StatementKey = tuple[str, tuple[int, ...]]
 """The SQL of a statement and the type OIDs of its arguments, which together identify a prepared statement."""
 
 
@@ -33,19 +33,20 @@ class SqlStatement(NamedTuple):
     arguments: Sequence[object] = ()
 
 
-class Binary(list[bytes | None]):
+class BinaryArguments(list[bytes | None]):
     """Arguments that are already in the binary format of the types to which the SQL casts them."""
 
 
-Dumped = tuple[_Form, Sequence[Any], Sequence[int] | None]
-"""A statement that is ready to be sent: its `_Form`, the bytes of its arguments, and their formats (1 for binary)."""
+DumpedStatement = tuple[_StatementKey, Sequence[Any], Sequence[int] | None]
+"""A statement that is ready to be sent: its `_StatementKey`, the bytes of its arguments, and their formats (1 for
+binary)."""
 
 
-class Result(NamedTuple):
+class StatementResult(NamedTuple):
     """The rows that a statement returned, and how many rows it returned or changed."""
 
     rows: list[tuple[Any, ...]]
-    changed: int
+    rowcount: int
 
 
 class Pipeline:
@@ -58,15 +59,15 @@ class Pipeline:
     """
 
     def __init__(self, session: psycopg.Connection[Any]) -> None:
-        self._wire = session.pgconn
+        self._pgconn = session.pgconn
         self._converter = Transformer(session)
         # The name of each prepared statement. None marks a statement that is prepared when it is next sent.
-        self._names: dict[_Form, bytes | None] = {}
-        self._prepared = 0
+        self._prepared_names: dict[_StatementKey, bytes | None] = {}
+        self._prepared_count = 0
         self.prepares = self.is_rolling_back = False
         self.timeout_ms: float | None = None
 
-    def exchange(self, statements: Sequence[Dumped]) -> tuple[list[Result], psycopg.Error | None]:
+    def exchange(self, statements: Sequence[DumpedStatement]) -> tuple[list[StatementResult], psycopg.Error | None]:
         """Execute statements in one round trip. Return their results up to the first that fails, and its error or None.
 
         The statements after a failed one are not executed.
@@ -74,7 +75,7 @@ class Pipeline:
         Raises:
             psycopg.OperationalError: the connection is lost.
         """
-        pgconn = self._wire
+        pgconn = self._pgconn
         pgconn.enter_pipeline_mode()
         try:
             # A pooler may give our session away after a rollback, in the middle of the statements that follow it. So
@@ -90,14 +91,14 @@ class Pipeline:
             # Close the connection, because unread responses would be mistaken for those of the next statements.
             pgconn.finish()
             raise
-        results: list[Result] = []
+        results: list[StatementResult] = []
         for index, (prepared, form) in enumerate(zip(expected, responses, strict=False)):
-            if form.status not in (_ROWS, _DONE):
+            if form.status not in (_TUPLES_OK, _COMMAND_OK):
                 # The server has skipped the remaining statements, so those that were to be prepared are not.
-                self._names |= dict.fromkeys(filter(None, expected[index:]))
+                self._prepared_names |= dict.fromkeys(filter(None, expected[index:]))
                 return results, errors.error_from_result(form)
             if prepared is None:
-                results.append(self._loaded(form))
+                results.append(self._load_result(form))
         # An extra response is the error of the implicit commit, which counts as a failure of the last statement.
         if len(responses) > len(expected):
             return results[:-1], errors.error_from_result(responses[-1])
@@ -105,50 +106,52 @@ class Pipeline:
 
     def roll_back(self) -> None:
         """Send ``ROLLBACK`` without waiting. The next `exchange` reads the response."""
-        self._wire.enter_pipeline_mode()
-        self._wire.send_query_params(b"ROLLBACK", None)
-        self._wire.pipeline_sync()
+        self._pgconn.enter_pipeline_mode()
+        self._pgconn.send_query_params(b"ROLLBACK", None)
+        self._pgconn.pipeline_sync()
         self.is_rolling_back = True
 
     def _finish_rollback(self) -> None:
         """Read the response to `roll_back` if it is still unread."""
         is_unread, self.is_rolling_back = self.is_rolling_back, False
-        if is_unread and (response := self._receive()[0]).status != _DONE:
+        if is_unread and (response := self._receive()[0]).status != _COMMAND_OK:
             raise psycopg.OperationalError(str(errors.error_from_result(response)))
 
-    def dump(self, statement: SqlStatement) -> Dumped:
+    def dump(self, statement: SqlStatement) -> DumpedStatement:
         """Convert the arguments of a statement to bytes, so that it can be passed to `exchange`."""
-        if isinstance(statement.arguments, Binary) or not statement.arguments:
+        if isinstance(statement.arguments, BinaryArguments) or not statement.arguments:
             return (statement.sql, ()), statement.arguments, [1] * len(statement.arguments)
         converter = self._converter
         values = converter.dump_sequence(statement.arguments, [PyFormat.AUTO] * len(statement.arguments))
         return (statement.sql, converter.types or ()), values, converter.formats
 
-    def _send(self, form: _Form, values: Sequence[Any], formats: Sequence[int] | None) -> tuple[_Form | None, ...]:
+    def _send(
+        self, form: _StatementKey, values: Sequence[Any], formats: Sequence[int] | None
+    ) -> tuple[_StatementKey | None, ...]:
         """Queue a statement, preparing it first if it has been sent before.
 
         Returns one entry for each response to expect: `form` for the response to a prepare, and None for the
         statement's result.
         """
-        name, values = self._names.get(form), list(values)  # psycopg 3.2 takes no other sequence
+        name, values = self._prepared_names.get(form), list(values)  # psycopg 3.2 takes no other sequence
         if name is not None:
-            self._wire.send_query_prepared(name, values, formats)
+            self._pgconn.send_query_prepared(name, values, formats)
             return (None,)
         sql, types = form
-        if form in self._names:
-            self._prepared += 1
-            name = self._names[form] = b"osp%d" % self._prepared
-            self._wire.send_prepare(name, sql.encode(), types or None)
-            self._wire.send_query_prepared(name, values, formats)
+        if form in self._prepared_names:
+            self._prepared_count += 1
+            name = self._prepared_names[form] = b"osp%d" % self._prepared_count
+            self._pgconn.send_prepare(name, sql.encode(), types or None)
+            self._pgconn.send_query_prepared(name, values, formats)
             return form, None
-        if self.prepares and len(self._names) < _MOST_PREPARED:
-            self._names[form] = None
-        self._wire.send_query_params(sql.encode(), values, types or None, formats)
+        if self.prepares and len(self._prepared_names) < _MAX_PREPARED:
+            self._prepared_names[form] = None
+        self._pgconn.send_query_params(sql.encode(), values, types or None, formats)
         return (None,)
 
     def _receive(self) -> list[pq.abc.PGresult]:
         """Flush the queued statements, and return the server's responses up to the next sync point."""
-        pgconn, poller = self._wire, select.poll()
+        pgconn, poller = self._pgconn, select.poll()
         responses: list[pq.abc.PGresult] = []
         try:
             # Keep reading while sending, because both sides could otherwise block on full buffers.
@@ -163,7 +166,7 @@ class Pipeline:
                         raise psycopg.OperationalError("the server does not answer")
                     pgconn.consume_input()
                 response = pgconn.get_result()
-                if response is not None and response.status == _END:
+                if response is not None and response.status == _PIPELINE_SYNC:
                     return responses
                 if response is not None:
                     responses.append(response)
@@ -171,19 +174,19 @@ class Pipeline:
                     raise psycopg.OperationalError("the connection is lost")
         except psycopg.OperationalError as lost:
             # A server that ends the session first sends an error with the reason, which is more useful.
-            fatal_response = next((received for received in responses if received.status == _FAILED), None)
+            fatal_response = next((received for received in responses if received.status == _FATAL_ERROR), None)
             raise (
                 lost
                 if fatal_response is None
                 else psycopg.OperationalError(str(errors.error_from_result(fatal_response)))
             ) from None
 
-    def _loaded(self, response: pq.abc.PGresult) -> Result:
-        """Convert a successful response to a `Result`."""
+    def _load_result(self, response: pq.abc.PGresult) -> StatementResult:
+        """Convert a successful response to a `StatementResult`."""
         if not response.ntuples:
-            return Result([], response.command_tuples or 0)
+            return StatementResult([], response.command_tuples or 0)
         self._converter.set_pgresult(response)
         try:
-            return Result(self._converter.load_rows(0, response.ntuples, tuple), response.ntuples)
+            return StatementResult(self._converter.load_rows(0, response.ntuples, tuple), response.ntuples)
         finally:
             self._converter.set_pgresult(None)

@@ -2,7 +2,7 @@
 
 A commit can be visible without being replicated if its wait for the standby was cancelled or terminated, or if the
 primary has restarted. The write-ahead log is replicated in order, so any later commit that does wait covers it. Code
-that acts on rows without committing anything must call `Replication.confirm` instead.
+that acts on rows without committing anything must call `Replication.wait_until_durable` instead.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._postgres.connections.connection import Connection
 
-_TRUSTED_S: Final = 3.0
+_NO_STANDBY_TTL_S: Final = 3.0
 """How long to rely on having seen no synchronous standby.
 
 Reloading the server's configuration can add one. Each heartbeat checks again.
@@ -27,20 +27,20 @@ class _WithoutStandby(NamedTuple):
 
 
 class Replication:
-    """Remembers that a server has no synchronous standby, so that `confirm` costs nothing there."""
+    """Remembers that a server has no synchronous standby, so that `wait_until_durable` costs nothing there."""
 
     def __init__(self) -> None:
         self._without_standby = _WithoutStandby("", 0.0)
 
-    def note(self, connection: Connection, has_standby: bool) -> None:
+    def record_standby(self, connection: Connection, has_standby: bool) -> None:
         """Record whether the server of a connection currently has a synchronous standby."""
         self._without_standby = _WithoutStandby("" if has_standby else connection.server, monotonic_s())
 
-    def confirm(self, connection: Connection) -> None:
+    def wait_until_durable(self, connection: Connection) -> None:
         """Wait until everything that a connection has read is as durable as a commit.
 
         The connection must not be in a transaction.
         """
         server, seen_at = self._without_standby
-        if server != connection.server or monotonic_s() - seen_at > _TRUSTED_S:
-            self.note(connection, connection.wait_for_standby())
+        if server != connection.server or monotonic_s() - seen_at > _NO_STANDBY_TTL_S:
+            self.record_standby(connection, connection.wait_for_standby())

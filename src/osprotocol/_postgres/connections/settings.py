@@ -11,16 +11,16 @@ from collections.abc import Mapping
 from typing import Final
 
 IDLE_TIMEOUT: Final = "idle_in_transaction_session_timeout"
-_IDLE_S: Final = 5
+_IDLE_TIMEOUT_S: Final = 5
 """How long a frozen or disconnected process keeps the locks of its open transaction.
 
 A worker that waits for those locks may send no heartbeat meanwhile, so this is well below the time after which that
 worker would count as dead.
 """
-_LONGEST_IDLE_S: Final = 3_600
+_MAX_IDLE_TIMEOUT_S: Final = 3_600
 """The upper bound for `idle_timeout_after`."""
-REQUIRED: Final = {
-    IDLE_TIMEOUT: f"{_IDLE_S}s",
+REQUIRED_SETTINGS: Final = {
+    IDLE_TIMEOUT: f"{_IDLE_TIMEOUT_S}s",
     "search_path": "pg_catalog, pg_temp",  # our own names are qualified, and nothing may shadow a built-in one
     "TimeZone": "UTC",
     "DateStyle": "ISO, MDY",
@@ -42,7 +42,7 @@ TRANSACTION_DEFAULTS: Final = {
     "default_transaction_read_only": "off",
 }
 """Further settings for a direct connection. Behind a pooler, each ``BEGIN`` specifies the same instead."""
-KEPT_PLANS: Final = {"plan_cache_mode": "force_generic_plan"}
+GENERIC_PLANS: Final = {"plan_cache_mode": "force_generic_plan"}
 """Makes prepared statements reuse their plans, because planning a commit or a claim takes longer than executing it."""
 NO_TIMEOUTS: Final = {"statement_timeout": "0", "lock_timeout": "0"}
 """The settings for work that a timeout has already cancelled once, or that cannot be repeated."""
@@ -54,7 +54,7 @@ def idle_timeout_after(seconds: float) -> dict[str, str]:
     If the idle timeout may have been the cause, it is raised to twice that time, because the commit may be slow every
     time and not frozen. Otherwise the result is empty.
     """
-    return {IDLE_TIMEOUT: f"{min(2 * seconds, _LONGEST_IDLE_S):.0f}s"} if seconds >= _IDLE_S else {}
+    return {IDLE_TIMEOUT: f"{min(2 * seconds, _MAX_IDLE_TIMEOUT_S):.0f}s"} if seconds >= _IDLE_TIMEOUT_S else {}
 
 
 def no_session_timeouts(server_version: int) -> dict[str, str]:

@@ -32,13 +32,15 @@ class WriteConnections:
         self._opened = {first}
         self._is_closed = False
 
-    def backends(self) -> set[int]:
+    def backend_pids(self) -> set[int]:
         """Return the backend pids of the open connections, by which the listener recognizes our own notifications.
 
         Connections through a pooler are left out, because their backends also serve other processes.
         """
         return {
-            connection.backend for connection in self._opened.copy() if not (connection.is_pooled or connection.is_lost)
+            connection.backend_pid
+            for connection in self._opened.copy()
+            if not (connection.is_pooled or connection.is_lost)
         }
 
     def take_idle(self) -> Connection | None:
@@ -58,7 +60,7 @@ class WriteConnections:
             self._opened.add(connection := self._connect())
         return connection
 
-    def give_back(self, connection: Connection) -> None:
+    def release(self, connection: Connection) -> None:
         """Return a connection to the pool. If it is still in a transaction, as after an interrupt, it is closed."""
         if connection.in_transaction:
             connection.close()

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 from functools import cache
 from typing import Any
 
-from osprotocol._postgres.connections.arrays import numbers, texts
+from osprotocol._postgres.connections.arrays import bigint_array, text_array
 from osprotocol._postgres.queries import QUERIES
 from osprotocol._store.reader import Need
 
@@ -35,31 +35,32 @@ def rows_by_need(
             for argument in arguments
         )
         groups.setdefault(query if fits_array and query in QUERIES else need, []).append(need)
-    for group, rows in zip(groups.values(), send(list(map(_statement, groups.values()))), strict=True):
+    for group, rows in zip(groups.values(), send(list(map(_merge_group, groups.values()))), strict=True):
         if len(group) == 1:
             results[group[0]] = rows
         else:
             for row in rows:
-                # The first column from `_for_each` is the read's position in its group, counted from 1.
+                # The first column from `_lateral_join_sql` is the read's position in its group, counted from 1.
                 ordinal, columns = row[0], row[1:]
                 results[group[ordinal - 1]].append(columns)
     return results
 
 
-def _statement(group: list[Need]) -> Need:
+def _merge_group(group: list[Need]) -> Need:
     """Return one query with its arguments for a group of reads that all have the same query."""
     if len(group) == 1:
         return group[0]
     columns = list(zip(*(arguments for _, arguments in group), strict=True))
     arrays = (
-        numbers(column) if any(isinstance(value, int) for value in column) else texts(column) for column in columns
+        bigint_array(column) if any(isinstance(value, int) for value in column) else text_array(column)
+        for column in columns
     )
     query, _ = group[0]
-    return _for_each(query, len(columns)), tuple(arrays)
+    return _lateral_join_sql(query, len(columns)), tuple(arrays)
 
 
 @cache
-def _for_each(query: str, width: int) -> str:
+def _lateral_join_sql(query: str, width: int) -> str:
     """Return SQL that runs a named query once for each element of its argument arrays, as a lateral join.
 
     `width` is the number of the query's arguments. ``OFFSET 0`` keeps the planner from flattening the subquery, so that

@@ -17,19 +17,19 @@ import psycopg
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._postgres.connections.connection import Connection, translated
+from osprotocol._postgres.connections.connection import Connection, translating_errors
 from osprotocol._postgres.connections.replication import Replication
 from osprotocol._postgres.reads.batches import rows_by_need
 from osprotocol._postgres.reads.watermark import Watermark
 from osprotocol._store.reader import Need, Reader, Unfetched
 from osprotocol._store.rows import run_of_row
 
-_IN_ORDER = ("events_since", "newest_events", "heads_since")
+_WATERMARK_QUERIES = ("events_since", "newest_events", "heads_since")
 """The queries that read the events of all runs in the order of their ids.
 
 The watermark is appended to their arguments, so that they stop before any id that an open transaction may still commit.
 """
-_ROWS_AT_ONCE = 1_000
+_STREAM_BATCH_ROWS = 1_000
 """How many rows a streamed query fetches in each round trip."""
 _IDLE_S = 3.0
 """How long a connection must be unused before `release_if_idle` closes it."""
@@ -58,47 +58,48 @@ class PostgresReader(Reader):
         replication: Replication,
         check_usable: Callable[[], None],
     ) -> None:
-        self._shown = display_url
+        self._display_url = display_url
         self._connect = connect
         self._watermark = watermark
         self._replication = replication
-        self._check = check_usable
+        self._check_usable = check_usable
         # `_has_read` says that the current snapshot block has already run a query.
         self._in_snapshot = self._has_read = False
-        self._reader: Connection | None = None
-        # The watermark for the `_IN_ORDER` queries of the current snapshot.
-        self._as_of: int | None = None
+        self._connection: Connection | None = None
+        # The watermark for the `_WATERMARK_QUERIES` queries of the current snapshot.
+        self._snapshot_watermark: int | None = None
         self._in_use = threading.RLock()
         self.used_at = 0.0
         self._cache: dict[Need, list[tuple[Any, ...]]] = {}
 
-    def _connected(self) -> Connection:
+    def _ensure_connected(self) -> Connection:
         """Return the connection, opening one if there is none or it was lost."""
-        if self._reader is None or self._reader.is_lost:
-            self._reader = self._connect()
-            self._reader.replans = not self._reader.is_pooled
-            self.server = self._reader.server
-        return self._reader
+        if self._connection is None or self._connection.is_lost:
+            self._connection = self._connect()
+            self._connection.replans = not self._connection.is_pooled
+            self.server = self._connection.server
+        return self._connection
 
-    def _begun(self) -> Connection:
+    def _ensure_snapshot(self) -> Connection:
         """Return the connection, after beginning the snapshot's transaction if inside a `snapshot` block."""
-        connection = self._connected()
+        connection = self._ensure_connected()
         if self._in_snapshot and not connection.in_transaction:
             connection.begin_long(is_snapshot=True)
         return connection
 
     def require_durable(self) -> None:
         assert self._in_snapshot, "the event loop must not wait for a standby"
-        self.must_confirm = True
+        self.needs_standby_wait = True
 
     def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
         """Return the rows of a named query, or of SQL that a list view built."""
         need = query, tuple(arguments)
         if need in self._cache or not _can_match(need):
             return list(self._cache.get(need, ()))
-        # `Reader.together` is collecting reads for a shared round trip. One that needs the watermark cannot join it.
+        # `Reader.read_together` is collecting reads for a shared round trip. One that needs the watermark cannot join
+        # it.
         if self.is_shared:
-            raise Unfetched() if query in _IN_ORDER else Unfetched(need)
+            raise Unfetched() if query in _WATERMARK_QUERIES else Unfetched(need)
         return self._send([need])[0]
 
     def _send(self, needs: list[Need]) -> list[list[tuple[Any, ...]]]:
@@ -106,28 +107,29 @@ class PostgresReader(Reader):
 
         They are not repeated in the middle of a snapshot, because a new connection would see a different one.
         """
-        self._check()
-        with self._in_use, translated(self._shown):
+        self._check_usable()
+        with self._in_use, translating_errors(self._display_url):
             self.used_at = monotonic_s()
             try:
                 return self._query(needs)
             except psycopg.OperationalError:
-                if self._has_read or self._reader is None or not self._reader.is_lost:
+                if self._has_read or self._connection is None or not self._connection.is_lost:
                     raise
                 return self._query(needs)
 
     def _query(self, needs: list[Need]) -> list[list[tuple[Any, ...]]]:
-        """Return the rows of each query, after appending the watermark to the arguments of those in `_IN_ORDER`."""
-        if any(query in _IN_ORDER for query, _ in needs):
-            if self._as_of is None or not self._has_read:
+        """Return the rows of each query. Those in `_WATERMARK_QUERIES` get the watermark as their last argument."""
+        if any(query in _WATERMARK_QUERIES for query, _ in needs):
+            if self._snapshot_watermark is None or not self._has_read:
                 # Only a snapshot that is taken after the watermark was read is sure to have all events up to it.
-                self._connected().end_snapshot()
+                self._ensure_connected().end_snapshot()
                 self._cache.clear()
-                self._as_of = self._watermark.advance(self._connected())
+                self._snapshot_watermark = self._watermark.advance(self._ensure_connected())
             needs = [
-                (query, (*arguments, self._as_of) if query in _IN_ORDER else arguments) for query, arguments in needs
+                (query, (*arguments, self._snapshot_watermark) if query in _WATERMARK_QUERIES else arguments)
+                for query, arguments in needs
             ]
-        results = self._begun().rows_of_all(needs)
+        results = self._ensure_snapshot().rows_of_all(needs)
         self._has_read = self._in_snapshot
         return results
 
@@ -150,31 +152,31 @@ class PostgresReader(Reader):
         self.fetch(needs)
         return [row for need in needs for row in self._cache.get(need, ())]
 
-    def each(self, query: str) -> Iterator[tuple[Any, ...]]:
+    def iter_rows(self, query: str) -> Iterator[tuple[Any, ...]]:
         """Stream the rows of a named query through a server-side cursor. This works only inside `snapshot`."""
         self.rows("SELECT 1")  # This replaces the connection if it was lost while idle.
-        with translated(self._shown), self._begun().stream(query, _ROWS_AT_ONCE) as rows:
+        with translating_errors(self._display_url), self._ensure_snapshot().stream(query, _STREAM_BATCH_ROWS) as rows:
             yield from rows
 
     @contextlib.contextmanager
     def snapshot(self) -> Iterator[None]:
         """Run the queries in the block against one snapshot of the database.
 
-        There is one exception: the first query of `_IN_ORDER` begins a newer snapshot. If `require_durable` was called,
-        the end of the block waits for the synchronous standby.
+        There is one exception: the first query of `_WATERMARK_QUERIES` begins a newer snapshot. If `require_durable`
+        was called, the end of the block waits for the synchronous standby.
         """
-        self._check()
-        with self._in_use, translated(self._shown):
-            self._in_snapshot, self.must_confirm, self._as_of = True, False, None
+        self._check_usable()
+        with self._in_use, translating_errors(self._display_url):
+            self._in_snapshot, self.needs_standby_wait, self._snapshot_watermark = True, False, None
             try:
                 yield
             finally:
                 self._in_snapshot, self._has_read, self.used_at = False, False, monotonic_s()
                 self._cache.clear()
-                if self._reader is not None:
-                    self._reader.end_snapshot()
-            if self.must_confirm and self._reader is not None:
-                self._replication.confirm(self._reader)
+                if self._connection is not None:
+                    self._connection.end_snapshot()
+            if self.needs_standby_wait and self._connection is not None:
+                self._replication.wait_until_durable(self._connection)
 
     def release_if_idle(self) -> None:
         """Close the connection if it has been idle for a while; the next query opens another. Safe from any thread."""
@@ -186,8 +188,8 @@ class PostgresReader(Reader):
 
     def release(self) -> None:
         """Close the connection."""
-        if self._reader is not None:
-            self._reader.close()
+        if self._connection is not None:
+            self._connection.close()
 
 
 def _can_match(need: Need) -> bool:
@@ -217,5 +219,5 @@ def with_requests(
         if request.run in requests_by_run:
             requests_by_run[request.run].append(request)
     return states | {
-        key: states[key].but(requests=tuple(open_requests)) for key, open_requests in requests_by_run.items()
+        key: states[key].replace(requests=tuple(open_requests)) for key, open_requests in requests_by_run.items()
     }

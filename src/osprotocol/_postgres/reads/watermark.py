@@ -14,12 +14,12 @@ from typing import Final, NamedTuple
 from osprotocol._foundation.clock import monotonic_s, stand_still
 from osprotocol._postgres.connections.connection import Connection
 
-_COMMIT_S: Final = 0.2
+_COMMIT_WAIT_S: Final = 0.2
 """How long to wait for commits in progress.
 
 A transaction that stays open for longer belongs to an application, and at most starts runs.
 """
-_STALE_S: Final = 10.0
+_STALE_AFTER_S: Final = 10.0
 """The age at which the previous horizon is too old to give useful bounds for the transactions that are open now."""
 
 
@@ -32,26 +32,26 @@ class Horizon(NamedTuple):
 
     Attributes:
         server: identifies the server, as `Connection.server` does.
-        last: the highest visible event id.
+        last_id: the highest visible event id.
         floor_by_writer: for the virtual transaction id of each holder of the lock, an event id below all of its own.
     """
 
     server: str
-    last: int
+    last_id: int
     floor_by_writer: dict[str, int]
 
     @property
-    def settled(self) -> int:
+    def settled_id(self) -> int:
         """The event id up to which no further event can appear."""
-        return min([self.last, *self.floor_by_writer.values()])
+        return min([self.last_id, *self.floor_by_writer.values()])
 
     def next(self, connection: Connection) -> Horizon:
         """Query the server, and return the next horizon. The connection must not be in a transaction."""
         # Another server may reuse ids, so the previous horizon says nothing about it.
         previous = self if connection.server == self.server else UNKNOWN
-        [(last, writers)] = connection.rows("horizon", (previous.settled,))
+        [(last, writers)] = connection.rows("horizon", (previous.settled_id,))
         # A writer that the previous horizon did not have drew its ids later, so they are above that horizon's end.
-        floors = {writer: min(last, previous.floor_by_writer.get(writer, previous.last)) for writer in writers or ()}
+        floors = {writer: min(last, previous.floor_by_writer.get(writer, previous.last_id)) for writer in writers or ()}
         return Horizon(connection.server, last, floors)
 
     def unchanged_until(self, later: Horizon) -> int:
@@ -62,9 +62,9 @@ class Horizon(NamedTuple):
         """
         still_open = later.floor_by_writer if later.server == self.server else {}
         ended = [floor for writer, floor in self.floor_by_writer.items() if writer not in still_open]
-        return min([self.last, later.last, *ended])
+        return min([self.last_id, later.last_id, *ended])
 
-    def above(self, event_id: int) -> Horizon:
+    def with_min_floor(self, event_id: int) -> Horizon:
         """Return a copy in which no floor is below `event_id`, for a reader that needs no events up to that id."""
         return self._replace(
             floor_by_writer={writer: max(floor, event_id) for writer, floor in self.floor_by_writer.items()}
@@ -86,18 +86,18 @@ class Watermark:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._looked_at = 0.0
+        self._advanced_at = 0.0
         self.horizon = UNKNOWN
 
     @property
-    def event(self) -> int:
+    def event_id(self) -> int:
         """The event id of the watermark, as of the last `advance`."""
-        return self.horizon.settled
+        return self.horizon.settled_id
 
     @property
     def is_behind(self) -> bool:
         """Whether there are visible events beyond the watermark."""
-        return self.event < self.horizon.last
+        return self.event_id < self.horizon.last_id
 
     def advance(self, connection: Connection) -> int:
         """Advance the watermark as far as possible, and return it. The connection must not be in a transaction."""
@@ -106,9 +106,9 @@ class Watermark:
             first_horizon = self.horizon = previous.next(connection)
             # Without a recent horizon, a commit in progress has a very low floor and would hold the watermark far back.
             # So wait a moment for such commits to end.
-            is_stale = first_horizon.server != previous.server or now - self._looked_at > _STALE_S
-            while is_stale and self.event < first_horizon.last and monotonic_s() < now + _COMMIT_S:
+            is_stale = first_horizon.server != previous.server or now - self._advanced_at > _STALE_AFTER_S
+            while is_stale and self.event_id < first_horizon.last_id and monotonic_s() < now + _COMMIT_WAIT_S:
                 stand_still(0.005)
                 self.horizon = self.horizon.next(connection)
-            self._looked_at = now
-            return self.event
+            self._advanced_at = now
+            return self.event_id

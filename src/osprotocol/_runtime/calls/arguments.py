@@ -31,29 +31,29 @@ from osprotocol._foundation import limits
 from osprotocol._runtime.compat import old_digests
 from osprotocol._runtime.stored.fingerprints import ARGUMENTS_LENGTH, Fingerprint, pack_parts, unpack_parts
 from osprotocol._text.titles import Title
-from osprotocol._values.identity.bulk_content import WholeContent
-from osprotocol._values.identity.content import as_json, plain
+from osprotocol._values.identity.bulk_content import BulkContentReader
+from osprotocol._values.identity.content import canonical_json, display_data
 from osprotocol._values.inspection.annotations import Annotations, parameters_of
-from osprotocol._values.inspection.columns import MANY, IrregularError, flat
-from osprotocol._values.inspection.kinds import LIVE, SCALARS, fields_at_default, kind_of, parts_of
+from osprotocol._values.inspection.columns import MIN_BULK_ITEMS, NotColumnarError, flatten
+from osprotocol._values.inspection.kinds import LIVE_KINDS, SCALARS, fields_at_default, kind_of, parts_of
 from osprotocol._values.inspection.streams import is_single_use
 from osprotocol._values.inspection.traversal import classes_in
 from osprotocol._values.json import encode
-from osprotocol._values.redaction import MASK, hide, is_declared_secret, redact
-from osprotocol._values.schemas.reader import schemas_at
+from osprotocol._values.redaction import MASK, is_declared_secret, mask_declared_secrets, redact
+from osprotocol._values.schemas.reader import branches_at
 from osprotocol._values.serialization.compiled_type import compiled_type
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
-from osprotocol._values.serialization.declared_secrets import masked, schema_with_secrets, secrets_of_type
+from osprotocol._values.serialization.declared_secrets import mask_secrets, schema_with_secrets, secrets_of_type
 from osprotocol._values.serialization.excerpts import may_be_encrypted, serialized_form
 from osprotocol.errors import InvalidValueError
 
-_PARTS = 40
+_MAX_PARTS = 40
 """Arguments with more parts than this are compared only as a whole."""
-_COUNT = "their number"
+_COUNT_PATH = "their number"
 """The path of an extra part that holds the number of arguments. Its digest is stored, and messages show it."""
-_SHORTER = (512, 128, 32, 8, 0)
+_EXCERPT_LENGTHS = (512, 128, 32, 8, 0)
 """The lengths to which `excerpt` cuts long strings and containers, one after another, until the excerpt fits."""
-_NAME_CHARACTERS = 64
+_MIN_KEY_CHARACTERS = 64
 """The keys in an excerpt are never cut to fewer characters than this."""
 _BY_KEYWORD = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
 
@@ -78,42 +78,51 @@ class Arguments:
         digest: the digest of all arguments. Live values do not affect it.
         content: the reader, which has collected what the JSON omits, such as types and live values. None if all
             arguments are positional JSON scalars, which need no reader.
-        _plain: the JSON data of each argument by slot; None if `content` is.
+        _data_by_slot: the JSON data of each argument by slot; None if `content` is.
         _old, _former, _released: caches for the digests of earlier releases.
 
     Raises:
         InvalidValueError: an argument contains a coroutine that was not awaited.
     """
 
-    __slots__ = ("_former", "_old", "_plain", "_released", "args", "content", "digest", "kwargs")
+    __slots__ = (
+        "_data_by_slot",
+        "_legacy_form",
+        "_old_digests",
+        "_pandas2_forms",
+        "args",
+        "content",
+        "digest",
+        "kwargs",
+    )
 
-    def __init__(self, args: tuple[Any, ...], kwargs: dict[str, Any], reader: WholeContent | None = None) -> None:
+    def __init__(self, args: tuple[Any, ...], kwargs: dict[str, Any], reader: BulkContentReader | None = None) -> None:
         self.args, self.kwargs = args, kwargs
-        self.content: WholeContent | None = None
-        self._old: OldDigests | None = None
-        self._former: list[Arguments] | None = None
-        self._released: Arguments | None = None
-        self._plain: dict[Any, Any] | None = None
+        self.content: BulkContentReader | None = None
+        self._old_digests: OldDigests | None = None
+        self._pandas2_forms: list[Arguments] | None = None
+        self._legacy_form: Arguments | None = None
+        self._data_by_slot: dict[Any, Any] | None = None
         # Most calls have only positional scalars, which take a faster path.
         if kwargs or not SCALARS.issuperset(map(type, args)):
-            data = self._read(reader or WholeContent(is_portable=True))
+            data = self._read(reader or BulkContentReader(is_portable=True))
         elif len(args) == 1:
-            data = as_json(args[0])
+            data = canonical_json(args[0])
         else:
             has_non_ascii_text = args and any(type(arg) is str and not arg.isascii() for arg in args)
-            data = b"*" + (as_json(args) if has_non_ascii_text else to_json(args))
+            data = b"*" + (canonical_json(args) if has_non_ascii_text else to_json(args))
         self.digest = sha256(data).hexdigest()[:ARGUMENTS_LENGTH]
 
-    def _read(self, content: WholeContent) -> bytes:
-        """Convert the arguments with a reader, set `content` and `_plain`, and return the JSON to digest."""
+    def _read(self, content: BulkContentReader) -> bytes:
+        """Convert the arguments with a reader, set `content` and `_data_by_slot`, and return the JSON to digest."""
         self.content = content
         args = [content.read(value, (None, index)) for index, value in enumerate(self.args)]
         kwargs = {name: content.read(value, (None, name)) for name, value in self.kwargs.items()}
         for _, live in content.live:
             if issubclass(type(live), Coroutine):
                 raise InvalidValueError("an argument", (("$", f"{live!r} was not awaited"),))
-        self._plain = _by_name(args, kwargs)
-        return as_json(args[0] if len(args) == 1 and not kwargs else [args, kwargs])
+        self._data_by_slot = _by_slot(args, kwargs)
+        return canonical_json(args[0] if len(args) == 1 and not kwargs else [args, kwargs])
 
     def parts(self) -> str:
         """Return the digests of the parts, packed for a `Fingerprint`.
@@ -122,17 +131,19 @@ class Arguments:
         """
         if self.content is None and len(self.args) < 2:
             return ""
-        parts = _digests(self._plain or _by_name(self.args, {}))
-        if parts.keys() <= {"0", _COUNT} or len(parts) > _PARTS:
+        parts = _part_digests(self._data_by_slot or _by_slot(self.args, {}))
+        if parts.keys() <= {"0", _COUNT_PATH} or len(parts) > _MAX_PARTS:
             return ""
         return pack_parts(parts.values())
 
     @property
     def data(self) -> tuple[Sequence[Any], dict[str, Any]]:
         """The positional and the keyword arguments, as JSON data."""
-        if self._plain is None:
+        if self._data_by_slot is None:
             return self.args, {}
-        return list(self._plain.values())[: len(self.args)], {name: self._plain[name] for name in self.kwargs}
+        return list(self._data_by_slot.values())[: len(self.args)], {
+            name: self._data_by_slot[name] for name in self.kwargs
+        }
 
     @property
     def has_legacy_digest(self) -> bool:
@@ -140,26 +151,26 @@ class Arguments:
         return self.content is not None and self.content.has_legacy_digest
 
     @property
-    def released(self) -> Arguments:
+    def legacy_form(self) -> Arguments:
         """The same arguments as release 0.2.0 read them; this object itself if that makes no difference."""
-        if self.has_legacy_digest and self._released is None:
-            self._released = Arguments(self.args, self.kwargs, WholeContent())
-        return self._released or self
+        if self.has_legacy_digest and self._legacy_form is None:
+            self._legacy_form = Arguments(self.args, self.kwargs, BulkContentReader())
+        return self._legacy_form or self
 
-    def _as_released(self) -> Iterator[Arguments]:
+    def _legacy_forms(self) -> Iterator[Arguments]:
         """Yield the arguments as release 0.2.0 read them with the installed libraries, and then with pandas 2.
 
         There are four forms for pandas 2: a missing string was None or NaN, and times may have been in nanoseconds.
         """
-        yield self.released
-        if self._former is None:
+        yield self.legacy_form
+        if self._pandas2_forms is None:
             readers = (
                 old_digests.Pandas2Content(gap, in_ns) for gap in (None, float("nan")) for in_ns in (True, False)
             )
-            self._former = [Arguments(self.args, self.kwargs, reader) for reader in readers]
-        yield from self._former
+            self._pandas2_forms = [Arguments(self.args, self.kwargs, reader) for reader in readers]
+        yield from self._pandas2_forms
 
-    def may_have_had(self, recorded: Fingerprint) -> bool:
+    def may_match_legacy_digest(self, recorded: Fingerprint) -> bool:
         """Return whether release 0.2.0, with other versions of libraries, may have recorded these arguments so.
 
         That is possible if the parts that do not depend on a version all agree with the record.
@@ -167,7 +178,7 @@ class Arguments:
         if not self.has_legacy_digest:
             return False
         recorded_parts, current_parts, legacy_parts = map(
-            unpack_parts, (recorded.parts, self.parts(), self.released.parts())
+            unpack_parts, (recorded.parts, self.parts(), self.legacy_form.parts())
         )
         return all(
             recorded_parts.get(path_digest, value_digest) == value_digest
@@ -177,13 +188,13 @@ class Arguments:
     @property
     def old_digests(self) -> OldDigests:
         """The digests that release 0.1 gave the arguments."""
-        if self._old is None:
+        if self._old_digests is None:
             digest = partial(old_digests.arguments_digest, self.args, self.kwargs)
             if self.content is None:
-                self._old = OldDigests(self.digest, self.digest)
+                self._old_digests = OldDigests(self.digest, self.digest)
             else:
-                self._old = OldDigests(digest(), digest(first=True))
-        return self._old
+                self._old_digests = OldDigests(digest(), digest(first=True))
+        return self._old_digests
 
     @property
     def has_iterator(self) -> bool:
@@ -196,8 +207,8 @@ class Arguments:
         if self.content is None:
             return False
         hidden: list[Any] = []
-        old_digests.plain([self.args, self.kwargs], hidden=hidden)
-        return any(kind_of(value) not in LIVE for value in hidden)
+        old_digests.to_old_json_data([self.args, self.kwargs], hidden=hidden)
+        return any(kind_of(value) not in LIVE_KINDS for value in hidden)
 
     def differing(self, recorded: Fingerprint) -> dict[str, Any] | None:
         """Return the parts that differ from a record's, with their current values by path; None if the arguments match.
@@ -208,47 +219,47 @@ class Arguments:
         """
         if recorded.arguments == self.digest:
             return None
-        if self.has_legacy_digest and any(legacy.differing(recorded) is None for legacy in self._as_released()):
+        if self.has_legacy_digest and any(legacy.differing(recorded) is None for legacy in self._legacy_forms()):
             return None
-        differences = self._differing_parts(recorded, self._plain or _by_name(self.args, self.kwargs))
+        differences = self._differing_parts(recorded, self._data_by_slot or _by_slot(self.args, self.kwargs))
         may_be_from_first_releases = recorded.identity is None
         if differences is not None and may_be_from_first_releases and self.content is not None:
             return self._differing_from_old(recorded, self.content)
         return differences
 
-    def _differing_from_old(self, recorded: Fingerprint, content: WholeContent) -> dict[str, Any] | None:
+    def _differing_from_old(self, recorded: Fingerprint, content: BulkContentReader) -> dict[str, Any] | None:
         """Return what `differing` does, but read the arguments as release 0.1 did."""
         if any(issubclass(type(live), Iterator) for _, live in content.live):
             return None  # That release digested an iterator's items. Reading them would consume it, so assume a match.
         if recorded.arguments in self.old_digests:
             return None
-        value_by_slot = _by_name(self.args, self.kwargs)
+        value_by_slot = _by_slot(self.args, self.kwargs)
         return self._differing_parts(
-            recorded, {slot: old_digests.plain(value) for slot, value in value_by_slot.items()}
+            recorded, {slot: old_digests.to_old_json_data(value) for slot, value in value_by_slot.items()}
         )
 
     def _differing_parts(self, recorded: Fingerprint, data_by_slot: dict[Any, Any]) -> dict[str, Any] | None:
         """Return what `differing` does, for arguments whose overall digest is known to differ from the record's."""
         recorded_parts = unpack_parts(recorded.parts)
-        current_parts = _digests(data_by_slot) if recorded_parts else {}
-        if not recorded_parts or len(current_parts) > _PARTS:
-            return shown(self.args, self.kwargs)
-        changed_paths = _changed_paths(recorded_parts, current_parts, _by_name(self.args, self.kwargs))
+        current_parts = _part_digests(data_by_slot) if recorded_parts else {}
+        if not recorded_parts or len(current_parts) > _MAX_PARTS:
+            return arguments_for_display(self.args, self.kwargs)
+        changed_paths = _changed_paths(recorded_parts, current_parts, _by_slot(self.args, self.kwargs))
         if not changed_paths:
             return None
-        values = {**shown(self.args, self.kwargs), _COUNT: len(data_by_slot)}
-        return {path: _at(path, values)[1] for path in changed_paths}
+        values = {**arguments_for_display(self.args, self.kwargs), _COUNT_PATH: len(data_by_slot)}
+        return {path: _follow_path(path, values)[1] for path in changed_paths}
 
 
-def count_in(recorded: Fingerprint) -> int | None:
+def recorded_argument_count(recorded: Fingerprint) -> int | None:
     """Return how many arguments a recorded call had; None if its fingerprint has no parts."""
-    count = unpack_parts(recorded.parts).get(_name_of(_COUNT))
+    count = unpack_parts(recorded.parts).get(_path_digest(_COUNT_PATH))
     return None if count is None else int(count, 16)
 
 
-def part_of(scalar: Any) -> str:
+def scalar_part_digest(scalar: Any) -> str:
     """Return the digest that a number or string has as a part, whatever its path."""
-    _, value_digest = _digests({0: scalar})["0"]
+    _, value_digest = _part_digests({0: scalar})["0"]
     return value_digest
 
 
@@ -257,11 +268,11 @@ def is_argument_in(recorded: Fingerprint, slot: str, value: Any, data: Any) -> b
 
     `value` is the argument itself, and `data` is its JSON data.
     """
-    recorded_parts, current_parts = unpack_parts(recorded.parts), _digests({slot: data})
-    del current_parts[_COUNT]
+    recorded_parts, current_parts = unpack_parts(recorded.parts), _part_digests({slot: data})
+    del current_parts[_COUNT_PATH]
     if not any(path_digest in recorded_parts for path_digest, _ in current_parts.values()):
         return None
-    return len(current_parts) < _PARTS and not _changed_paths(recorded_parts, current_parts, {slot: value})
+    return len(current_parts) < _MAX_PARTS and not _changed_paths(recorded_parts, current_parts, {slot: value})
 
 
 def _changed_paths(
@@ -271,15 +282,15 @@ def _changed_paths(
 
     Args:
         recorded_parts: the record's value digests, by the digest of their path.
-        current_parts: the call's parts, as `_digests` returns them.
+        current_parts: the call's parts, as `_part_digests` returns them.
         value_by_slot: the arguments themselves, whose classes know the defaults and aliases of their fields.
     """
-    records = list(_records(value_by_slot, ""))
+    records = list(_models_in(value_by_slot, ""))
     default_paths = list({f"{prefix}{field}" for prefix, record in records for field in fields_at_default(record)})
     classes = {(prefix, type(record)) for prefix, record in records}
     changed = []
     for path, (path_digest, value_digest) in current_parts.items():
-        path_digests = chain((path_digest,), map(_name_of, _former_paths(path, classes)))
+        path_digests = chain((path_digest,), map(_path_digest, _former_paths(path, classes)))
         recorded_digest = next(filter(None, map(recorded_parts.get, path_digests)), None)
         changed += (
             [path]
@@ -297,13 +308,13 @@ def _former_paths(path: str, classes: set[tuple[str, type]]) -> Iterator[str]:
     """
     for prefix, cls in classes:
         with suppress(UnsupportedTypeError):
-            fields = compiled_type(cls).members.fields_by_class.get(cls, {}) if path.startswith(prefix) else {}
+            fields = compiled_type(cls).declared_classes.fields_by_class.get(cls, {}) if path.startswith(prefix) else {}
             for name, field in fields.items():
                 rest = path[len(prefix) + len(name) :]
                 yield from (f"{prefix}{key}{rest}" for key in field.keys if _is_below(path, [prefix + name]))
 
 
-def _name_of(path: str) -> str:
+def _path_digest(path: str) -> str:
     """Return the five-character digest under which a fingerprint stores a path."""
     return f"{crc32(path.encode('utf-8', 'surrogatepass')) >> 12:05x}"
 
@@ -313,7 +324,7 @@ def arguments_digest(args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
     return Arguments(args, kwargs).digest
 
 
-def unpacked(
+def unwrap_partial(
     function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]:
     """Return the same call without `functools.partial`, whose bound values become ordinary arguments."""
@@ -323,27 +334,29 @@ def unpacked(
     return function, args, kwargs
 
 
-def shown(args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
+def arguments_for_display(args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
     """Return the arguments as JSON data for display, by slot. Secret types and declared secrets are masked."""
-    value_by_slot = {str(slot): value for slot, value in _by_name(args, kwargs).items()}
-    return _without_secrets(value_by_slot, {slot: plain(value) for slot, value in value_by_slot.items()})
+    value_by_slot = {str(slot): value for slot, value in _by_slot(args, kwargs).items()}
+    return _without_secrets(value_by_slot, {slot: display_data(value) for slot, value in value_by_slot.items()})
 
 
 def _without_secrets(value_by_slot: dict[str, Any], data: dict[str, Any]) -> dict[str, Any]:
-    return masked(value_by_slot, data) if any(map(schema_with_secrets, classes_in(value_by_slot))) else data
+    return mask_secrets(value_by_slot, data) if any(map(schema_with_secrets, classes_in(value_by_slot))) else data
 
 
-def serialized(args: tuple[Any, ...], kwargs: dict[str, Any], function: Callable[..., Any] | None) -> dict[str, Any]:
+def serialized_arguments(
+    args: tuple[Any, ...], kwargs: dict[str, Any], function: Callable[..., Any] | None
+) -> dict[str, Any]:
     """Return the arguments that the user's serializers change, as those serializers write them, by slot.
 
-    A serializer may encrypt a field, so stored text must use this form instead of that of `shown`. Secrets are masked
-    in the same way.
+    A serializer may encrypt a field, so stored text must use this form instead of that of `arguments_for_display`.
+    Secrets are masked in the same way.
     """
-    data, value_by_slot = {}, _by_name(args, kwargs)
+    data, value_by_slot = {}, _by_slot(args, kwargs)
     for slot, value in value_by_slot.items():
         form = serialized_form(value, _declared_type(value, function, slot))
         if form is not value:
-            data[str(slot)] = plain(form)
+            data[str(slot)] = display_data(form)
     return _without_secrets({str(slot): value for slot, value in value_by_slot.items()}, data)
 
 
@@ -354,7 +367,7 @@ def is_last_encrypted(function: Callable[..., Any], args: tuple[Any, ...]) -> bo
 
 def _declared_type(value: Any, function: Callable[..., Any] | None, slot: int | str) -> Any:
     """Return the annotation of the parameter that receives the argument in a slot; `Any` if it is unknown."""
-    if function is None or kind_of(value) in LIVE:
+    if function is None or kind_of(value) in LIVE_KINDS:
         return Any  # the type of a client or a session is not worth an import
     parameters = parameters_of(function)
     if isinstance(slot, int):
@@ -378,12 +391,12 @@ def with_serialized(parts: dict[str, Any], forms: dict[str, Any]) -> dict[str, A
     """
     value_by_path: dict[str, Any] = {}
     for path, value in parts.items():
-        reached, part = _at(path, forms)
+        reached, part = _follow_path(path, forms)
         value_by_path |= {reached: part} if reached else {path: value}
     return value_by_path
 
 
-def _at(path: str, value: Any) -> tuple[str, Any]:
+def _follow_path(path: str, value: Any) -> tuple[str, Any]:
     """Follow a path into JSON data as far as possible, and return the path that was followed and the value there.
 
     It stops at the first list: ``0.items[].price`` returns ``0.items`` and all items.
@@ -397,21 +410,21 @@ def _at(path: str, value: Any) -> tuple[str, Any]:
     return ".".join(reached), value
 
 
-def _by_name(args: Sequence[Any], kwargs: dict[str, Any]) -> dict[Any, Any]:
+def _by_slot(args: Sequence[Any], kwargs: dict[str, Any]) -> dict[Any, Any]:
     """Return the arguments by slot: an index for a positional argument, and otherwise the keyword."""
     return {**dict(enumerate(args)), **kwargs}
 
 
-def _names_of(function: Callable[..., Any]) -> tuple[str, ...]:
+def _parameter_names(function: Callable[..., Any]) -> tuple[str, ...]:
     return tuple(parameter.name for parameter in parameters_of(function))
 
 
-def named(function: Callable[..., Any], parts: dict[str, Any]) -> dict[str, Any]:
+def with_parameter_names(function: Callable[..., Any], parts: dict[str, Any]) -> dict[str, Any]:
     """Return parts with parameter names in their paths, such as ``order.amount`` for ``0.amount``.
 
     Values that the parameters' annotations declare as secret are masked.
     """
-    names, annotations = _names_of(function), Annotations(function)
+    names, annotations = _parameter_names(function), Annotations(function)
     value_by_path = {}
     for path, value in parts.items():
         slot, *field_names = path.partition("[")[0].split(".")
@@ -419,17 +432,17 @@ def named(function: Callable[..., Any], parts: dict[str, Any]) -> dict[str, Any]
         annotation = annotations.resolvable(name).get(name, Any)
         schema = schema_with_secrets(annotation) if isinstance(annotation, type) else secrets_of_type(annotation)
         is_secret = schema and any(
-            is_declared_secret(schemas_at(schema, field_names[:depth])) for depth in range(len(field_names))
+            is_declared_secret(branches_at(schema, field_names[:depth])) for depth in range(len(field_names))
         )
-        visible = MASK if is_secret else hide(value, schema, schemas_at(schema or {}, field_names))
+        visible = MASK if is_secret else mask_declared_secrets(value, schema, branches_at(schema or {}, field_names))
         value_by_path[name + path[len(slot) :]] = visible
     return value_by_path
 
 
-def titled(title: Title, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
+def call_title(title: Title, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
     """Return the title of a call: the step's template, filled in with the arguments."""
-    value_by_name = {**title.defaults, **dict(zip(_names_of(function), args, strict=False)), **kwargs}
-    return title.of({name: plain(value_by_name[name]) for name in title.names & value_by_name.keys()})
+    value_by_name = {**title.defaults, **dict(zip(_parameter_names(function), args, strict=False)), **kwargs}
+    return title.of({name: display_data(value_by_name[name]) for name in title.names & value_by_name.keys()})
 
 
 def excerpt(function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
@@ -437,25 +450,28 @@ def excerpt(function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[st
 
     They are in serialized form, have no secrets, and are shortened to fit in `limits.ARGUMENTS_BYTES` as JSON.
     """
-    max_bytes, arguments = limits.ARGUMENTS_BYTES, shown(args, kwargs) | serialized(args, kwargs, function)
-    value_by_name: dict[str, Any] = redact(_cut(named(function, arguments), max_bytes), fully=True)
+    max_bytes, arguments = (
+        limits.ARGUMENTS_BYTES,
+        arguments_for_display(args, kwargs) | serialized_arguments(args, kwargs, function),
+    )
+    value_by_name: dict[str, Any] = redact(_truncate(with_parameter_names(function, arguments), max_bytes), fully=True)
     # An argument that takes at most half of an equal share stays whole while the larger ones are cut.
     fair_share = max_bytes // (2 * len(value_by_name) or 1)
-    for max_length in _SHORTER:
-        if _size(value_by_name) <= max_bytes:
+    for max_length in _EXCERPT_LENGTHS:
+        if _json_size(value_by_name) <= max_bytes:
             return value_by_name
         value_by_name = {
-            name: value if _size(value) <= fair_share else _cut(value, max_length)
+            name: value if _json_size(value) <= fair_share else _truncate(value, max_length)
             for name, value in value_by_name.items()
         }
-    return value_by_name if _size(value_by_name) <= max_bytes else _cut(value_by_name, 0)
+    return value_by_name if _json_size(value_by_name) <= max_bytes else _truncate(value_by_name, 0)
 
 
-def _size(value: Any) -> int:
+def _json_size(value: Any) -> int:
     return len(encode(value).encode())
 
 
-def _cut(value: Any, max_length: int) -> Any:
+def _truncate(value: Any, max_length: int) -> Any:
     """Return JSON data with each string, list and object cut to `max_length`, and ``…`` in place of the rest.
 
     The result can always be encoded: lone surrogates are replaced, and NaN and infinity become strings.
@@ -464,11 +480,12 @@ def _cut(value: Any, max_length: int) -> Any:
         text = value if len(value) <= max_length else f"{value[:max_length]}…"
         return text.encode("utf-8", "replace").decode()
     if isinstance(value, list):
-        return [_cut(item, max_length) for item in value[:max_length]] + ["…"] * (len(value) > max_length)
+        return [_truncate(item, max_length) for item in value[:max_length]] + ["…"] * (len(value) > max_length)
     if isinstance(value, dict):
-        max_key_length = max(max_length, _NAME_CHARACTERS)
+        max_key_length = max(max_length, _MIN_KEY_CHARACTERS)
         shortened = {
-            _cut(name, max_key_length): _cut(child, max_length) for name, child in islice(value.items(), max_length)
+            _truncate(name, max_key_length): _truncate(child, max_length)
+            for name, child in islice(value.items(), max_length)
         }
         return shortened | ({"…": "…"} if len(value) > max_length else {})
     return str(value) if isinstance(value, float) and not isfinite(value) else value
@@ -479,37 +496,37 @@ def _is_below(path: str, ancestors: Sequence[str]) -> bool:
     return any(path == ancestor or path.startswith((f"{ancestor}.", f"{ancestor}[")) for ancestor in ancestors)
 
 
-def _digests(data_by_slot: dict[Any, Any]) -> dict[str, tuple[str, str]]:
+def _part_digests(data_by_slot: dict[Any, Any]) -> dict[str, tuple[str, str]]:
     """Return (digest of the path, digest of the value) for each part of the arguments, by path.
 
-    Reading stops soon after `_PARTS` parts, so a longer result is incomplete.
+    Reading stops soon after `_MAX_PARTS` parts, so a longer result is incomplete.
     """
-    checksum_by_path: dict[str, int] = {_COUNT: len(data_by_slot)}
+    checksum_by_path: dict[str, int] = {_COUNT_PATH: len(data_by_slot)}
     for slot, value in data_by_slot.items():
-        _sum_up(value, str(slot), checksum_by_path)
-    return {path: (_name_of(path), f"{value & 0xFFFFFF:06x}") for path, value in checksum_by_path.items()}
+        _add_checksums(value, str(slot), checksum_by_path)
+    return {path: (_path_digest(path), f"{value & 0xFFFFFF:06x}") for path, value in checksum_by_path.items()}
 
 
-def _sum_up(value: Any, path: str, checksum_by_path: dict[str, int]) -> None:
+def _add_checksums(value: Any, path: str, checksum_by_path: dict[str, int]) -> None:
     """Add the parts of some JSON data to the running checksums.
 
     A dict is split by key, and a list is split only if it contains dicts. All items of a list share their paths.
     """
-    if len(checksum_by_path) > _PARTS:
+    if len(checksum_by_path) > _MAX_PARTS:
         return
     if type(value) is dict and value:
         for name, child in value.items():
-            _sum_up(child, f"{path}.{name}", checksum_by_path)
+            _add_checksums(child, f"{path}.{name}", checksum_by_path)
     elif type(value) is list and dict in map(type, value):
-        if len(value) < MANY or not _sum_up_together(value, f"{path}[]", checksum_by_path):
+        if len(value) < MIN_BULK_ITEMS or not _add_checksums_by_columns(value, f"{path}[]", checksum_by_path):
             for child in value:
-                _sum_up(child, f"{path}[]", checksum_by_path)
+                _add_checksums(child, f"{path}[]", checksum_by_path)
     else:
         checksum_by_path[path] = crc32(repr(value).encode("utf-8", "surrogatepass"), checksum_by_path.get(path, 0))
 
 
-def _sum_up_together(values: list[Any], path: str, checksum_by_path: dict[str, int]) -> bool:
-    """Do what `_sum_up` does for each item of a long list, but a column at a time, which is faster.
+def _add_checksums_by_columns(values: list[Any], path: str, checksum_by_path: dict[str, int]) -> bool:
+    """Do what `_add_checksums` does for each item of a long list, but a column at a time, which is faster.
 
     Returns False, and adds nothing, if a key such as ``a.b`` gives two columns the same path. The checksum then depends
     on the order of their values, so the caller must go item by item.
@@ -517,7 +534,7 @@ def _sum_up_together(values: list[Any], path: str, checksum_by_path: dict[str, i
     column_by_path: dict[str, list[Any]] = {}
     try:
         _find_leaves(values, path, column_by_path)
-    except IrregularError:
+    except NotColumnarError:
         return False
     for leaf_path, column in column_by_path.items():
         checksum_by_path[leaf_path] = crc32(
@@ -527,7 +544,7 @@ def _sum_up_together(values: list[Any], path: str, checksum_by_path: dict[str, i
 
 
 def _find_leaves(values: list[Any], path: str, column_by_path: dict[str, list[Any]]) -> None:
-    """Split values as `_sum_up` would, and collect the leaves of each path in a column.
+    """Split values as `_add_checksums` would, and collect the leaves of each path in a column.
 
     Raises:
         IrregularError: two columns have the same path.
@@ -537,18 +554,18 @@ def _find_leaves(values: list[Any], path: str, column_by_path: dict[str, list[An
         dicts = [value for value in values if type(value) is dict]
         values = [value for value in values if type(value) is not dict or not value]
         for name in dict.fromkeys(chain.from_iterable(dicts)):
-            if len(column_by_path) > _PARTS:
+            if len(column_by_path) > _MAX_PARTS:
                 return
             _find_leaves([mapping[name] for mapping in dicts if name in mapping], f"{path}.{name}", column_by_path)
-    if list in classes and dict in map(type, flat([value for value in values if type(value) is list])):
+    if list in classes and dict in map(type, flatten([value for value in values if type(value) is list])):
         have_dicts = [type(value) is list and dict in map(type, value) for value in values]
-        _find_leaves(flat(compress(values, have_dicts)), f"{path}[]", column_by_path)
+        _find_leaves(flatten(compress(values, have_dicts)), f"{path}[]", column_by_path)
         values = list(compress(values, map(not_, have_dicts)))
     if values and column_by_path.setdefault(path, values) is not values:
-        raise IrregularError
+        raise NotColumnarError
 
 
-def _records(value: Any, path: str, depth: int = 0) -> Iterator[tuple[str, Any]]:
+def _models_in(value: Any, path: str, depth: int = 0) -> Iterator[tuple[str, Any]]:
     """Yield each model or dataclass in a value, with the prefix of its fields' paths, such as ``0.items[].``."""
     kind, prefix = kind_of(value), f"{path}." if path else ""
     if depth > limits.JSON_DEPTH or kind == "set":
@@ -556,4 +573,4 @@ def _records(value: Any, path: str, depth: int = 0) -> Iterator[tuple[str, Any]]
     if kind == "record":
         yield prefix, value
     for name, child in parts_of(value):
-        yield from _records(child, f"{path}[]" if kind == "sequence" else f"{prefix}{name}", depth + 1)
+        yield from _models_in(child, f"{path}[]" if kind == "sequence" else f"{prefix}{name}", depth + 1)

@@ -4,10 +4,10 @@ The digests in `arguments.py` depend on the *spelling* of a call: which argument
 keywords. ``pay("ann", 5)`` and ``pay("ann", cents=5)`` have other digests, but are the same call. Names are also needed
 for `ignore_changes`, and to say which argument a deploy has changed.
 
-So a record lists the names of its arguments, each with a `Passing` that says where to find its digest. That is normally
-among the *parts* of the fingerprint, the digests of single arguments and fields. If the parts do not tell the arguments
-apart, each name has a digest of its own. Releases up to 0.3.0 recorded no names, so for their records this module tries
-the possible spellings.
+So a record lists the names of its arguments, each with a `PassedArgument` that says where to find its digest. That is
+normally among the *parts* of the fingerprint, the digests of single arguments and fields. If the parts do not tell the
+arguments apart, each name has a digest of its own. Releases up to 0.3.0 recorded no names, so for their records this
+module tries the possible spellings.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ from itertools import takewhile
 from typing import Any, NamedTuple
 
 from osprotocol._definition.parameter_names import ParameterNames
-from osprotocol._runtime.calls.arguments import Arguments, count_in, is_argument_in, part_of
+from osprotocol._runtime.calls.arguments import Arguments, is_argument_in, recorded_argument_count, scalar_part_digest
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.stored.fingerprints import Fingerprint, Passing
-from osprotocol._values.identity.content import as_json
+from osprotocol._runtime.stored.fingerprints import Fingerprint, PassedArgument
+from osprotocol._values.identity.content import canonical_json
 
-_CHARACTERS = 10
+_DIGEST_CHARACTERS = 10
 """The length of the digest that is stored with an argument's name."""
-_BY_POSITION = Passing()
-_BY_KEYWORD = Passing(is_keyword=True)
+_BY_POSITION = PassedArgument()
+_BY_KEYWORD = PassedArgument(is_keyword=True)
 
 
-def names_of(arguments: Arguments, parameters: ParameterNames, parts: str) -> dict[str, Passing] | None:
+def argument_names(arguments: Arguments, parameters: ParameterNames, parts: str) -> dict[str, PassedArgument] | None:
     """Return the argument names to store in a step's records; None if the call has no arguments.
 
     `parts` are those of the call's fingerprint. The names get digests of their own only if the fingerprint is not
@@ -49,17 +49,17 @@ def names_of(arguments: Arguments, parameters: ParameterNames, parts: str) -> di
         names |= dict.fromkeys(kwargs, _BY_KEYWORD)
     if has_name_for_each and parts:
         return names
-    return names_with(digests_of(parameters.bind(*arguments.data)))
+    return names_with_digests(argument_digests(parameters.bind(*arguments.data)))
 
 
-def digests_of(data: Mapping[str, Any]) -> dict[str, str]:
+def argument_digests(data: Mapping[str, Any]) -> dict[str, str]:
     """Return a digest of each argument's JSON data, by name."""
-    return {name: sha256(as_json(value)).hexdigest()[:_CHARACTERS] for name, value in data.items()}
+    return {name: sha256(canonical_json(value)).hexdigest()[:_DIGEST_CHARACTERS] for name, value in data.items()}
 
 
-def names_with(digests: Mapping[str, str]) -> dict[str, Passing]:
+def names_with_digests(digests: Mapping[str, str]) -> dict[str, PassedArgument]:
     """Return the argument names to store, each with a digest of its own."""
-    return {name: Passing(digest=digest) for name, digest in digests.items()}
+    return {name: PassedArgument(digest=digest) for name, digest in digests.items()}
 
 
 def with_equal_scalars(data: Mapping[str, Any], records: Iterable[Recorded]) -> Iterable[Recorded]:
@@ -75,8 +75,8 @@ def with_equal_scalars(data: Mapping[str, Any], records: Iterable[Recorded]) -> 
 
 def _with_scalar(name: str, value: int | str, records: Iterable[Recorded]) -> list[Recorded]:
     """Return the records in which the argument `name` may have this value."""
-    digest = digests_of({name: value})[name]
-    part_digest = part_of(value)
+    digest = argument_digests({name: value})[name]
+    part_digest = scalar_part_digest(value)
     candidates = []
     for record in records:
         passing = (record.details.names or {}).get(name)
@@ -121,34 +121,34 @@ class _NamedCall(NamedTuple):
 
     Attributes:
         parameters: the parameters of the step's function.
-        given: the arguments as the code passed them.
-        data: the same arguments as JSON data.
+        value_by_name: the arguments as the code passed them.
+        data_by_name: the same arguments as JSON data.
     """
 
     parameters: ParameterNames
-    given: dict[str, Any]
-    data: dict[str, Any]
+    value_by_name: dict[str, Any]
+    data_by_name: dict[str, Any]
 
-    def changed_since(self, recorded: Fingerprint, names: Mapping[str, Passing]) -> set[str]:
+    def changed_since(self, recorded: Fingerprint, names: Mapping[str, PassedArgument]) -> set[str]:
         """Return the names of the arguments that differ from those of a record that lists its `names`."""
-        changed = self.given.keys() ^ names.keys()
+        changed = self.value_by_name.keys() ^ names.keys()
         for index, (name, passing) in enumerate(names.items()):
-            if name in self.given and not self._is_unchanged(recorded, name, passing, index):
+            if name in self.value_by_name and not self._is_unchanged(recorded, name, passing, index):
                 changed.add(name)
         return changed
 
-    def _is_unchanged(self, recorded: Fingerprint, name: str, passing: Passing, index: int) -> bool:
+    def _is_unchanged(self, recorded: Fingerprint, name: str, passing: PassedArgument, index: int) -> bool:
         """Return whether an argument equals the recorded one, which was passed as `passing` says and at `index`."""
         if recorded.parts and not passing.digest:
             slot = name if passing.is_keyword else str(index)
-            return bool(self._is_in(recorded, name, slot))
+            return bool(self._matches_slot(recorded, name, slot))
         # With neither parts nor a digest of its own, it was the only argument.
         digest = passing.digest or recorded.arguments
-        return digest.startswith(digests_of({name: self.data[name]})[name])
+        return digest.startswith(argument_digests({name: self.data_by_name[name]})[name])
 
-    def _is_in(self, recorded: Fingerprint, name: str, slot: str) -> bool | None:
+    def _matches_slot(self, recorded: Fingerprint, name: str, slot: str) -> bool | None:
         """Return whether the record has this argument at an index or keyword; None if it has no part of it there."""
-        return is_argument_in(recorded, slot, self.given[name], self.data[name])
+        return is_argument_in(recorded, slot, self.value_by_name[name], self.data_by_name[name])
 
     def guess_changes(self, recorded: Fingerprint, ignored: Collection[str]) -> Iterator[set[str]]:
         """Yield each set of changed arguments that would explain a record without names.
@@ -157,8 +157,8 @@ class _NamedCall(NamedTuple):
         example, if ``pay("ann", 5)`` was recorded and the call is ``pay("ann", 5, note="x")``, leaving out ``note``
         reproduces the record, so ``{"note"}`` is yielded. If no guess fits, the call counts as another call.
         """
-        given, declared = self.given, self.parameters.declared
-        recorded_count = count_in(recorded)
+        given, declared = self.value_by_name, self.parameters.declared
+        recorded_count = recorded_argument_count(recorded)
         single_names = [{name} for name in declared if name in given]
         for added in (set(), given.keys() & ignored, set(given), *single_names):
             if recorded_count in (None, len(given) - len(added)):
@@ -171,11 +171,13 @@ class _NamedCall(NamedTuple):
     def _changes_besides(self, added: set[str], recorded: Fingerprint) -> Iterator[set[str]]:
         """Assume that a deploy has `added` some arguments, and yield the changes under each spelling of the others."""
         order = tuple(name for name in self.parameters.declared if name not in added)
-        older_arguments = {name: value for name, value in self.given.items() if name not in added}
-        has_parts = count_in(recorded) is not None
+        older_arguments = {name: value for name, value in self.value_by_name.items() if name not in added}
+        has_parts = recorded_argument_count(recorded) is not None
         for spelling in spellings(ParameterNames(order, (), "", None), older_arguments):
             slots = {name: str(index) for index, name in enumerate(order[: len(spelling.args)])}
-            is_equal_by_name = {name: self._is_in(recorded, name, slots.get(name, name)) for name in older_arguments}
+            is_equal_by_name = {
+                name: self._matches_slot(recorded, name, slots.get(name, name)) for name in older_arguments
+            }
             if spelling.differing(recorded) is None:
                 yield added
             elif has_parts and None not in is_equal_by_name.values():

@@ -29,25 +29,26 @@ from osprotocol._foundation.packages import package_of
 from osprotocol._introspection.bytecode import raw_bytecode
 from osprotocol._introspection.closures import cells_of
 from osprotocol._introspection.lambdas import lambdas_in, names_and_constants
-from osprotocol._introspection.user_code import is_users
-from osprotocol._runtime.calls.scope import Scope
+from osprotocol._introspection.user_code import is_user_code
+from osprotocol._runtime.calls.scope import ModuleScope
 from osprotocol._runtime.failures import remove_item_notes
-from osprotocol._values.identity.content import Content, Path, TooLargeError, as_json
-from osprotocol._values.inspection.kinds import LIVE, attributes_of, is_native, kind_of
-from osprotocol._values.inspection.streams import is_single_use, unread_content
+from osprotocol._values.identity.content import ContentReader, Path, TooLargeError, canonical_json
+from osprotocol._values.inspection.kinds import LIVE_KINDS, attributes_of, is_native, kind_of
+from osprotocol._values.inspection.streams import in_memory_content, is_single_use
 from osprotocol.workflow import Workflow
 
-_PARTS, _FEW_PARTS, _PARTS_PER_PASS = 50_000, 2_000, 200_000
-"""One call may read `_PARTS` items and attributes, or `_FEW_PARTS` once its pass has read `_PARTS_PER_PASS` in all.
+_MAX_PARTS, _REDUCED_MAX_PARTS, _PARTS_PER_PASS = 50_000, 2_000, 200_000
+"""One call may read `_MAX_PARTS` items and attributes, or `_REDUCED_MAX_PARTS` once its pass has read `_PARTS_PER_PASS`
+in all.
 
 The lower limit keeps a loop over large objects fast.
 """
 _MAX_DEPTH = 16
 """How deeply live values may be nested. Anything deeper counts as unknown."""
-TOPIC = "__osp_topic__"
+TOPIC_ATTRIBUTE = "__osp_topic__"
 """The attribute in which an agent adapter puts a `Topic` on a step's function: a digest of the prompt, which the step's
 arguments do not show."""
-BLURRED = "?"
+TIMELESS_TOPIC_PREFIX = "?"
 """The prefix of a topic from which dates or times were removed. Two prompts may then have the same topic, so at another
 position it does not prove the same step."""
 _SERVICE_LIBRARIES = (
@@ -82,15 +83,15 @@ class CapturedState:
         state: what may change although the call is the same: the attributes of named objects, context variables, and
             where code is defined.
         private: the private data of library objects, such as the headers of a mail or the pool of a client.
-        hiding: the library objects that `private` describes.
+        library_objects: the library objects that `private` describes.
         iterators: the unnamed iterators that can be read only once.
         watched: the data and in-memory streams that the step gets without a copy, as (value, its content as JSON). The
             runtime warns if the step changes them.
         mutable: the unnamed values whose content was read, and that someone could change.
         objects: the unnamed live objects.
         packages: the packages for which the facts depend on whether they are installed.
-        legacy_groups: the names of the groups for which release 0.2.0 collected other facts.
-        foreign: the names of the groups with facts that an upgrade of a library may change.
+        groups_with_legacy_digest: the names of the groups for which release 0.2.0 collected other facts.
+        library_dependent_groups: the names of the groups with facts that an upgrade of a library may change.
         lambda_code: the code of the step's own function, if that is a lambda.
         has_bytecode: whether a lambda was described by its bytecode, and not by its source.
         is_private_cut: whether `private` omits a part of the objects that it describes.
@@ -99,7 +100,7 @@ class CapturedState:
         is_cut: whether reading stopped early, so that the facts depend on where it stopped.
     """
 
-    def __init__(self, scope: Scope, moved: frozenset[str] = frozenset(), *, is_portable: bool = True) -> None:
+    def __init__(self, scope: ModuleScope, moved: frozenset[str] = frozenset(), *, is_portable: bool = True) -> None:
         self.text: list[Any] = []
         self.kinds: list[Any] = []
         self.names: list[Any] = []
@@ -107,21 +108,21 @@ class CapturedState:
         self.attributes: list[Any] = []
         self.state: list[Any] = []
         self.private: list[Any] = []
-        self.hiding: list[Any] = []
+        self.library_objects: list[Any] = []
         self.iterators: list[Any] = []
         self.watched: list[tuple[Any, bytes]] = []
         self.mutable: list[Any] = []
         self.objects: list[Any] = []
         self.packages: set[str] = set()
-        self.legacy_groups: set[str] = set()
-        self.foreign: set[str] = set()
+        self.groups_with_legacy_digest: set[str] = set()
+        self.library_dependent_groups: set[str] = set()
         self.lambda_code: CodeType | None = None
         self.is_opaque = self.is_unknown = self.is_cut = self.has_bytecode = self.is_private_cut = False
         self._scope, self._moved, self._is_portable = scope, moved, is_portable
         self._seen: set[int] = set()
-        self._parts_left: float = _PARTS if scope.parts_read < _PARTS_PER_PASS else _FEW_PARTS
+        self._parts_left: float = _MAX_PARTS if scope.parts_read < _PARTS_PER_PASS else _REDUCED_MAX_PARTS
 
-    def add(self, function: Any, arguments: Content | None) -> None:
+    def add(self, function: Any, arguments: ContentReader | None) -> None:
         """Collect the facts about a function and about the live values in its arguments. Either may be None.
 
         An error sets `is_cut` and is not raised, because the step can run all the same.
@@ -129,9 +130,9 @@ class CapturedState:
         parts_allowed = self._parts_left
         try:
             if function is not None:
-                self._value(function, None, self.held, 0)
+                self._add_value(function, None, self.held, 0)
             if arguments is not None:
-                self._rest_of(arguments, self.held, 0)
+                self._add_omitted_parts(arguments, self.held, 0)
         # A value may be too large, a thread may be changing it, or its own code may raise.
         except Exception:  # noqa: BLE001
             self.is_cut, self._parts_left = True, 0
@@ -149,7 +150,7 @@ class CapturedState:
                 inner = CapturedState(self._scope, self._moved, is_portable=self._is_portable)
                 inner.add(value, None)
                 self.packages |= inner.packages
-                self.legacy_groups |= {"state"} if inner.legacy_groups else set()
+                self.groups_with_legacy_digest |= {"state"} if inner.groups_with_legacy_digest else set()
                 facts = repr([inner.names, inner.held, inner.attributes])
                 self.state += [] if run_id in facts else [(name, facts)]
 
@@ -160,11 +161,11 @@ class CapturedState:
             self.packages.add(package)
         return self._scope.is_library(module) != (package in self._moved)
 
-    def _group_of(self, facts: list[Any]) -> str:
+    def _group_name(self, facts: list[Any]) -> str:
         """Return the name of the group that a list of facts is."""
         return next(name for name in ("text", "kinds", "held", "attributes") if getattr(self, name) is facts)
 
-    def _value(self, value: Any, path: Path, group: list[Any], depth: int) -> None:
+    def _add_value(self, value: Any, path: Path, group: list[Any], depth: int) -> None:
         """Collect the facts about any value.
 
         Args:
@@ -180,27 +181,27 @@ class CapturedState:
         if name is not None and kind != "callable":
             self.names.append((path, name))
             if kind in ("record", "object"):
-                self._state_of(value, path)
-        elif kind not in LIVE:
-            self._data(value, path, group, depth)
+                self._add_settings(value, path)
+        elif kind not in LIVE_KINDS:
+            self._add_data(value, path, group, depth)
         elif id(value) in self._seen or depth > _MAX_DEPTH:
             self.is_unknown |= depth > _MAX_DEPTH
         elif kind == "callable":
-            self._callable(value, path, name, group, depth + 1)
+            self._add_callable(value, path, name, group, depth + 1)
         elif kind == "iterator":
-            self._iterator(value, path, group)
+            self._add_iterator(value, path, group)
         else:
-            self._object(value, path, depth + 1)
+            self._add_object(value, path, depth + 1)
 
-    def _state_of(self, named: Any, path: Path) -> None:
+    def _add_settings(self, named: Any, path: Path) -> None:
         """Add a named object's settings, meaning its atoms, to `state`.
 
         The name already identifies the object, so its caches and logs need not count.
         """
-        settings = {name: value for name, value in self._visible(named).items() if kind_of(value) == "atom"}
-        self.state.append((path, as_json(Content().read(settings))))
+        settings = {name: value for name, value in self._compared_attributes(named).items() if kind_of(value) == "atom"}
+        self.state.append((path, canonical_json(ContentReader().read(settings))))
 
-    def _visible(self, instance: Any) -> dict[str, Any]:
+    def _compared_attributes(self, instance: Any) -> dict[str, Any]:
         """Return the attributes of an object that count. For a library's object, that is only its public data.
 
         The private attributes of such an object are mostly connections, caches and counters.
@@ -208,53 +209,55 @@ class CapturedState:
         # Release 0.5.0 added no notes about items to exceptions, and an exception must keep the digest that it had
         # there.
         attributes = remove_item_notes(attributes_of(instance))
-        if not self._is_hidden(type(instance)):
+        if not self._is_library_service(type(instance)):
             return attributes
-        return {name: value for name, value in attributes.items() if name[0] != "_" and kind_of(value) not in LIVE}
+        return {
+            name: value for name, value in attributes.items() if name[0] != "_" and kind_of(value) not in LIVE_KINDS
+        }
 
-    def _is_hidden(self, cls: type) -> bool:
+    def _is_library_service(self, cls: type) -> bool:
         """Return whether a class is a library's and is compared by identity, as a client is."""
-        return not _is_value(cls) and self._is_library(cls.__module__)
+        return not _compares_by_value(cls) and self._is_library(cls.__module__)
 
-    def _data(self, value: Any, path: Path, group: list[Any], depth: int) -> None:
+    def _add_data(self, value: Any, path: Path, group: list[Any], depth: int) -> None:
         """Collect the content and the types of a value that is data, and the facts about live values inside it.
 
         Raises:
             TooLargeError: the call has read as many parts as it may.
         """
-        content = Content(self._parts_left - 1, is_portable=self._is_portable)
-        group.append((path, text := as_json(content.read(value, path))))
+        content = ContentReader(self._parts_left - 1, is_portable=self._is_portable)
+        group.append((path, text := canonical_json(content.read(value, path))))
         if content.has_legacy_digest:
-            self.legacy_groups |= {"kinds", self._group_of(group)}
+            self.groups_with_legacy_digest |= {"kinds", self._group_name(group)}
         if isinstance(value, BaseModel) and self._scope.is_infrastructure(type(value).__module__):
-            self.foreign |= {"kinds", self._group_of(group)}
+            self.library_dependent_groups |= {"kinds", self._group_name(group)}
         if group is self.held and kind_of(value) != "atom":
             self.watched.append((value, text))
-        self._parts_left = content.left
+        self._parts_left = content.parts_left
         if self._parts_left < 0:
             raise TooLargeError
         (self.kinds if group is self.held else group).extend(content.types)
         if kind_of(value) != "atom":
             self.mutable += value if type(value) is tuple else (value,)
-        self._rest_of(content, group, depth + 1)
+        self._add_omitted_parts(content, group, depth + 1)
 
-    def _rest_of(self, content: Content, group: list[Any], depth: int) -> None:
-        """Collect the facts about what a `Content` left out of its JSON: private attributes and live values."""
+    def _add_omitted_parts(self, content: ContentReader, group: list[Any], depth: int) -> None:
+        """Collect the facts about what a `ContentReader` left out of its JSON: private attributes and live values."""
         self.is_opaque |= content.has_secret
         self.is_unknown |= content.is_cut
         for path, private in content.private:
-            self._data(private, (path, "private"), self.attributes, depth)
+            self._add_data(private, (path, "private"), self.attributes, depth)
         for path, live in content.live:
-            self._value(live, path, group, depth)
+            self._add_value(live, path, group, depth)
 
-    def _iterator(self, iterator: Any, path: Path, group: list[Any]) -> None:
+    def _add_iterator(self, iterator: Any, path: Path, group: list[Any]) -> None:
         """Collect the unread content of an in-memory stream. Any other iterator cannot be read, and sets a flag."""
-        content = unread_content(iterator)
+        content = in_memory_content(iterator)
         # `itertools.count` usually supplies ids, so it does no harm if a replay leaves it at another number.
         if is_single_use(iterator) and type(iterator) is not count:
             self.iterators.append(iterator)
         if content is not None:
-            self._data(content, path, group, 0)
+            self._add_data(content, path, group, 0)
             self.watched.append((iterator, _content_of(iterator)))
             self.mutable.append(iterator)
         elif is_single_use(iterator):
@@ -262,36 +265,36 @@ class CapturedState:
         else:
             self.is_opaque = True
 
-    def _callable(self, function: Any, path: Path, name: str | None, group: list[Any], depth: int) -> None:
+    def _add_callable(self, function: Any, path: Path, name: str | None, group: list[Any], depth: int) -> None:
         """Collect a callable's name and module, and what it is bound to. `name` is its name in the scope, if any."""
         if isinstance(function, partial):
             parts: dict[Any, Any] = {"function": function.func, **dict(enumerate(function.args)), **function.keywords}
             for key, part in parts.items():
-                self._value(part, (path, str(key)), group, depth)
+                self._add_value(part, (path, str(key)), group, depth)
             return
         owner = getattr(function, "__self__", None) if isinstance(function, MethodType | BuiltinFunctionType) else None
         if owner is not None and not isinstance(owner, ModuleType):
             # An adapter identifies its calls itself, so its objects are not read.
             if not str(type(owner).__module__).startswith("osprotocol.agents."):
-                self._value(owner, (path, "self"), group, depth)
+                self._add_value(owner, (path, "self"), group, depth)
             function = getattr(function, "__func__", function)
         if type(function) is StepMethod:
             function = function.__wrapped__
         origin, package = origin_of(function)
         kinds, module = self.kinds if group is self.held else group, getattr(function, "__module__", None)
         if isinstance(function, FunctionType) and function.__code__.co_name == "<lambda>":
-            self._lambda(function.__code__, path, self.text if path is None else group)
+            self._add_lambda(function.__code__, path, self.text if path is None else group)
         elif module != "builtins" and self._scope.is_library(str(module)):
-            self.foreign.add(self._group_of(kinds))
+            self.library_dependent_groups.add(self._group_name(kinds))
         if self._is_portable and (portable := _portable_origin(origin, package)):
             origin, package = portable
-            self.legacy_groups |= {self._group_of(kinds), "state"}
+            self.groups_with_legacy_digest |= {self._group_name(kinds), "state"}
         kinds.append((path, origin))
         self.state.append((path, package))
         if isinstance(function, FunctionType):
-            self._function(function, path, name, group, depth)
+            self._add_function(function, path, name, group, depth)
 
-    def _lambda(self, code: CodeType, path: Path, group: list[Any]) -> None:
+    def _add_lambda(self, code: CodeType, path: Path, group: list[Any]) -> None:
         """Collect the names and constants in a lambda, from its source if possible and otherwise from its bytecode.
 
         Its syntax goes to `state`, because other syntax alone does not prove another step.
@@ -300,26 +303,26 @@ class CapturedState:
         words, syntax = source or (bytecode_words(code), raw_bytecode(code))
         group.append((path, words))
         self.state.append((path, syntax))
-        self.legacy_groups.add(self._group_of(group))
+        self.groups_with_legacy_digest.add(self._group_name(group))
         self.has_bytecode |= source is None
         if path is None:
             self.lambda_code = code
 
-    def _function(self, function: FunctionType, path: Path, name: str | None, group: list[Any], depth: int) -> None:
+    def _add_function(self, function: FunctionType, path: Path, name: str | None, group: list[Any], depth: int) -> None:
         """Collect what a Python function holds: the variables in its closure, and its defaults.
 
         None of that is read if the function's qualified name, or a variable outside the run, identifies it.
         """
         code = function.__code__
         # Our own functions are either wrappers, such as that of `@step`, or an adapter's step with a topic.
-        if not is_users(code.co_filename):
-            portable_topic, legacy_topic = vars(function).get(TOPIC, ("", ""))
+        if not is_user_code(code.co_filename):
+            portable_topic, legacy_topic = vars(function).get(TOPIC_ATTRIBUTE, ("", ""))
             if topic := portable_topic if self._is_portable else legacy_topic:
                 self.text.append((path, topic))
-                self.legacy_groups |= {"text"} if portable_topic != legacy_topic else set()
-                self.is_opaque |= topic.startswith(BLURRED)
+                self.groups_with_legacy_digest |= {"text"} if portable_topic != legacy_topic else set()
+                self.is_opaque |= topic.startswith(TIMELESS_TOPIC_PREFIX)
             if hasattr(function, "__wrapped__"):
-                self._value(function.__wrapped__, path, group, depth)
+                self._add_value(function.__wrapped__, path, group, depth)
             return
         if is_unique(function):
             return
@@ -335,9 +338,9 @@ class CapturedState:
         if parts:
             (self.kinds if group is self.held else group).append((path, sorted(parts)))
         for key, part in parts.items():
-            self._value(part, (path, key), group, depth)
+            self._add_value(part, (path, key), group, depth)
 
-    def _object(self, instance: Any, path: Path, depth: int) -> None:
+    def _add_object(self, instance: Any, path: Path, depth: int) -> None:
         """Collect the class and the attributes of an unnamed live object, and flag whatever cannot be read."""
         cls, group = type(instance), self.attributes
         self._seen.add(id(instance))
@@ -348,23 +351,23 @@ class CapturedState:
             group.append((path, getattr(instance, "__name__", "")))
             return
         if cls in (attrgetter, itemgetter, methodcaller):
-            self._value(instance.__reduce__()[1], path, self.held, depth)
+            self._add_value(instance.__reduce__()[1], path, self.held, depth)
         group.append((path, cls.__name__))
         if callable(instance) and (wrapped := attributes_of(instance).get("__wrapped__")) is not None:
-            self._value(wrapped, path, self.held, depth)  # a decorator that is a class, such as `functools.cache`
-        attributes = self._visible(instance)
+            self._add_value(wrapped, path, self.held, depth)  # a decorator that is a class, such as `functools.cache`
+        attributes = self._compared_attributes(instance)
         self.objects.append(instance)
         if attributes and self._is_library(cls.__module__):
-            self.foreign.add("attributes")
+            self.library_dependent_groups.add("attributes")
         if issubclass(cls, BaseException):
             attributes["args"] = instance.args
         elif is_native(cls):
             self.is_opaque = True
-            self.is_unknown |= _is_value(cls)
-        if self._is_hidden(cls):
+            self.is_unknown |= _compares_by_value(cls)
+        if self._is_library_service(cls):
             self.is_opaque = True
-            self.hiding.append(instance)
-            private_data, is_complete = _inside_of(instance)
+            self.library_objects.append(instance)
+            private_data, is_complete = _private_data_of(instance)
             self.private.append((path, private_data))
             self.is_private_cut |= not is_complete
             public = [value for name, value in attributes_of(instance).items() if name[0] != "_"]
@@ -374,9 +377,9 @@ class CapturedState:
         # Clear the flag for a moment, to learn whether this object's own attributes set it.
         was_opaque, self.is_opaque = self.is_opaque, False
         for name, attribute in attributes.items():
-            self._value(attribute, (path, name), group, depth)
+            self._add_value(attribute, (path, name), group, depth)
         # An object that is compared by value may have that value in the part that cannot be read.
-        self.is_unknown |= self.is_opaque and _is_value(cls)
+        self.is_unknown |= self.is_opaque and _compares_by_value(cls)
         self.is_opaque |= was_opaque
 
 
@@ -391,10 +394,10 @@ def has_changed(watched: Any, before: bytes) -> bool:
 def _content_of(value: Any) -> bytes:
     if kind_of(value) == "iterator":
         value = value.getvalue()
-    return as_json(Content(_PARTS, is_portable=True).read(value))
+    return canonical_json(ContentReader(_MAX_PARTS, is_portable=True).read(value))
 
 
-def _inside_of(instance: Any) -> tuple[list[Any], bool]:
+def _private_data_of(instance: Any) -> tuple[list[Any], bool]:
     """Return all data in a library's object, private or not, and whether that is everything it holds.
 
     The objects of the same library inside it are read too. Any other live value makes the result incomplete.
@@ -404,9 +407,9 @@ def _inside_of(instance: Any) -> tuple[list[Any], bool]:
     pending, seen = [instance], {id(instance)}
     is_complete = library not in _SERVICE_LIBRARIES
     with suppress(TooLargeError):
-        content = Content(_FEW_PARTS)
+        content = ContentReader(_REDUCED_MAX_PARTS)
         for holder in pending if library not in _SERVICE_LIBRARIES else ():
-            contents.append(as_json(content.read(remove_item_notes(attributes_of(holder)))))
+            contents.append(canonical_json(content.read(remove_item_notes(attributes_of(holder)))))
             own_library_by_id = {
                 id(live): live for _, live in content.live if str(type(live).__module__).partition(".")[0] == library
             }
@@ -435,9 +438,9 @@ def _portable_origin(origin: str, package: str) -> tuple[str, str] | None:
 
 def bytecode_words(code: CodeType) -> list[Any]:
     """Return the names and constants of compiled code. They depend on the version of Python."""
-    return names_and_constants(code, lambda constant: Content().read(constant))
+    return names_and_constants(code, lambda constant: ContentReader().read(constant))
 
 
-def _is_value(cls: type) -> bool:
+def _compares_by_value(cls: type) -> bool:
     """Return whether a class defines equality, so that its instances are values and not services. Mocks are not."""
     return any("__eq__" in vars(base) for base in cls.__mro__[:-1]) and cls.__module__ != "unittest.mock"

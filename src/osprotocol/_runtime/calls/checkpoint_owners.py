@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from osprotocol._runtime.calls.arguments import Arguments
-from osprotocol._runtime.calls.by_name import names_of
+from osprotocol._runtime.calls.by_name import argument_names
 from osprotocol._runtime.calls.describe import DescribedStep
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import Fingerprint, IdentityDigests, format_fingerprint, with_names
@@ -29,8 +29,8 @@ def checkpoint_owner(call: DescribedStep, step_key: str) -> CheckpointOwner:
     # `call.digest` may have been taken over from a record with other arguments, so compute the digest again.
     arguments, parts = call.arguments, call.arguments.parts()
     fingerprint = Fingerprint(arguments.digest, parts, call.fingerprint.identity or IdentityDigests())
-    digest = with_names(format_fingerprint(fingerprint), names_of(arguments, call.definition.parameters, parts))
-    passed = _given(call)
+    digest = with_names(format_fingerprint(fingerprint), argument_names(arguments, call.definition.parameters, parts))
+    passed = _passed_arguments(call)
     defaults = {name: _digest_of(value) for name, value in _defaults(call).items() if name not in passed}
     return CheckpointOwner(step_key, call.position, call.name, digest, encode(defaults))
 
@@ -39,15 +39,15 @@ def is_checkpoint_of(checkpoint: CheckpointRow, call: DescribedStep) -> bool:
     """Return whether a call gives the step's function the same values as the call that saved a checkpoint."""
     saved = Recorded("step", checkpoint.step, checkpoint.arguments)
     used_defaults: dict[str, str] = decode(checkpoint.defaults)
-    values = _defaults(call) | _given(call)
+    values = _defaults(call) | _passed_arguments(call)
     keeps_defaults = all(
         _digest_of(values[name]) == saved_digest for name, saved_digest in used_defaults.items() if name in values
     )
-    has_same_values = keeps_defaults and _keeps_arguments(call, saved, used_defaults)
-    return checkpoint.step == call.name and has_same_values and _keeps_captured_state(call, saved)
+    has_same_values = keeps_defaults and _has_same_arguments(call, saved, used_defaults)
+    return checkpoint.step == call.name and has_same_values and _has_same_captured_state(call, saved)
 
 
-def _keeps_arguments(call: DescribedStep, saved: Recorded, used_defaults: Mapping[str, str]) -> bool:
+def _has_same_arguments(call: DescribedStep, saved: Recorded, used_defaults: Mapping[str, str]) -> bool:
     """Return whether each argument is unchanged, or is newly passed and equals its parameter's default.
 
     `used_defaults` has the parameters that the saved call left at their defaults. The caller has already compared
@@ -55,22 +55,22 @@ def _keeps_arguments(call: DescribedStep, saved: Recorded, used_defaults: Mappin
     """
     if call.arguments.differing(saved.fingerprint) is None:
         return True
-    changed, passed, defaults = call.changed(saved), _given(call), _defaults(call)
+    changed, passed, defaults = call.changed(saved), _passed_arguments(call), _defaults(call)
     if changed is None or not changed.isdisjoint(saved.details.names or ()):
         return False
     new_parameters = changed.difference(used_defaults)
     return all(name in defaults and _digest_of(passed[name]) == _digest_of(defaults[name]) for name in new_parameters)
 
 
-def _keeps_captured_state(call: DescribedStep, saved: Recorded) -> bool:
+def _has_same_captured_state(call: DescribedStep, saved: Recorded) -> bool:
     """Return whether the step's closure and the attributes of its objects are the same as in the saved call."""
     # The current digest is also empty if the call has an object that exists outside the run, such as a client. Its
     # attributes change all the time, so nothing is compared then.
-    current, saved_digests = call.identify().stable, saved.fingerprint.identity or IdentityDigests()
+    current, saved_digests = call.identify().stable_digest, saved.fingerprint.identity or IdentityDigests()
     return not current or current == saved_digests.held + saved_digests.attributes
 
 
-def _given(call: DescribedStep) -> dict[str, Any]:
+def _passed_arguments(call: DescribedStep) -> dict[str, Any]:
     """Return the arguments that the code has passed, by parameter name."""
     return call.definition.parameters.bind(*call.original_arguments)
 

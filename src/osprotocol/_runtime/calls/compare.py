@@ -25,28 +25,28 @@ from collections.abc import Hashable, Iterable
 from itertools import chain
 from typing import Any
 
-from osprotocol._lifecycle.positions import group_of, host_of, is_beside, parts
+from osprotocol._lifecycle.positions import are_concurrent, group_of, host_of, numbers_of
 from osprotocol._runtime.calls.checkpoint_owners import checkpoint_owner, is_checkpoint_of
 from osprotocol._runtime.calls.describe import Caller, DescribedStep, OperationCall
 from osprotocol._runtime.calls.edits import Edit, accepted_edits, edit_of
 from osprotocol._runtime.calls.identity import MatchResult
 from osprotocol._runtime.calls.mismatch import (
-    INPUT,
-    NEW_ID,
+    INPUT_KEY,
+    NEW_ID_ADVICE,
     AcceptAs,
     AttentionRequest,
     Conflict,
     Difference,
     Match,
     advice_for,
-    after_crash,
+    difference_after_crash,
     difference_of,
     is_still_called,
-    misfit,
+    type_mismatch,
     uncertain_call_request,
 )
 from osprotocol._runtime.calls.run_inputs import StoredInput, is_same_input
-from osprotocol._runtime.calls.suspects import runs_of_other_code, suspects
+from osprotocol._runtime.calls.suspects import find_suspects, runs_of_other_code
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded, ReusableRecords
 from osprotocol._runtime.stored.fingerprints import parse_fingerprint
@@ -54,8 +54,8 @@ from osprotocol._values.json import digest as digest_of
 from osprotocol.errors import InvalidValueError
 
 __all__ = [
-    "INPUT",
-    "NEW_ID",
+    "INPUT_KEY",
+    "NEW_ID_ADVICE",
     "AcceptAs",
     "AttentionRequest",
     "Conflict",
@@ -66,14 +66,14 @@ __all__ = [
     "StoredInput",
     "accepted_edits",
     "advice_for",
-    "after_crash",
     "checkpoint_owner",
+    "difference_after_crash",
     "difference_of",
+    "find_suspects",
     "is_checkpoint_of",
     "is_edit_of",
     "is_same_input",
-    "misfit",
-    "suspects",
+    "type_mismatch",
     "uncertain_call_request",
 ]  # fmt: skip
 
@@ -84,25 +84,26 @@ class Matcher:
     Attributes:
         new_calls: the calls without a record, by position. They must wait until all records are claimed.
         replaced: the positions at which changed code has replaced an operation that had started.
-        diverged: the position of each `ctx.host` whose code has taken another path than in the earlier attempt. Its
-            requests do not reuse earlier answers.
-        provisional: the provisionally matched records whose own call has not come, by (kind, name, digest of the
-            arguments).
-        _ever_provisional: the same, including those whose own call has come.
-        loose: how many calls have kept their records although an ignored argument or a sleep's duration has changed.
-            The fewer, the better the code fits the journal.
-        recalled: the positions at which a provisional match has proved wrong: those of the record and of its own call.
+        diverged_hosts: the position of each `ctx.host` whose code has taken another path than in the earlier attempt.
+            Its requests do not reuse earlier answers.
+        provisional_matches: the provisionally matched records whose own call has not come, by (kind, name, digest of
+            the arguments).
+        _all_provisional_matches: the same, including those whose own call has come.
+        loose_match_count: how many calls have kept their records although an ignored argument or a sleep's duration has
+            changed. The fewer, the better the code fits the journal.
+        wrongly_matched_positions: the positions at which a provisional match has proved wrong: those of the record and
+            of its own call.
     """
 
     def __init__(self, caller: Caller) -> None:
         self._caller, self._history = caller, caller.history
         self.new_calls: dict[str, OperationCall] = {}
         self.replaced: set[str] = set()
-        self.diverged: set[str] = set()
-        self.provisional: dict[Hashable, Recorded] = {}
-        self._ever_provisional: dict[Hashable, Recorded] = {}
-        self.loose = 0
-        self.recalled: set[str] = set()
+        self.diverged_hosts: set[str] = set()
+        self.provisional_matches: dict[Hashable, Recorded] = {}
+        self._all_provisional_matches: dict[Hashable, Recorded] = {}
+        self.loose_match_count = 0
+        self.wrongly_matched_positions: set[str] = set()
 
     def compare(self, position: str, call: OperationCall) -> Recorded | Conflict | None:
         """Claim the record at a position, and compare it with the call that the code makes there.
@@ -113,7 +114,9 @@ class Matcher:
         """
         cursor = self._caller.cursor
         recorded = self._history.recorded.get(position)
-        has_provisional_match = bool(self.provisional) and self._revoke_provisional(position, call, recorded)
+        has_provisional_match = bool(self.provisional_matches) and self._check_provisional_match(
+            position, call, recorded
+        )
         if recorded is None:
             if not cursor.is_caught_up:
                 self.new_calls[position] = call
@@ -124,20 +127,20 @@ class Matcher:
         if recorded.is_attention:
             return None  # The record is not an operation, but a question to a person about this call.
         if not call.has_name_of(recorded):
-            return self._judge_other_call(call, recorded, None)
+            return self._accept_or_conflict(call, recorded, None)
         parts = call.differing(recorded)
         if parts is None:
             self._note_same_call(position, call, recorded)
             return recorded
-        if self._excuse_arguments(call, recorded, may_borrow=not has_provisional_match):
+        if self._tolerate_other_arguments(call, recorded, may_borrow=not has_provisional_match):
             return recorded
-        return self._judge_other_call(call, recorded, parts)
+        return self._accept_or_conflict(call, recorded, parts)
 
-    def _revoke_provisional(self, position: str, call: OperationCall, at_position: Recorded | None) -> bool:
+    def _check_provisional_match(self, position: str, call: OperationCall, at_position: Recorded | None) -> bool:
         """Return whether this call's own record was provisionally matched to another call.
 
         If the journal has a second record of the call at its position, that match did no harm, and is forgotten.
-        Otherwise both positions are added to `recalled`.
+        Otherwise both positions are added to `wrongly_matched_positions`.
         """
         key = self._provisional_key(call)
         if key is None:
@@ -146,9 +149,9 @@ class Matcher:
             at_position is not None and at_position.name == call.name and call.differing(at_position) is None
         )
         if has_second_record:
-            del self.provisional[key]
+            del self.provisional_matches[key]
         else:
-            self.recalled |= {self.provisional[key].position, position}
+            self.wrongly_matched_positions |= {self.provisional_matches[key].position, position}
         return True
 
     def _note_same_call(self, position: str, call: OperationCall, recorded: Recorded) -> None:
@@ -158,9 +161,9 @@ class Matcher:
             caller.generated_values.confirm(position, recorded)
         has_other_duration = call.kind == "sleep" and call.digest != recorded.digest
         if has_other_duration and not caller.has_written(recorded):
-            self.loose += 1
+            self.loose_match_count += 1
 
-    def _excuse_arguments(self, call: OperationCall, recorded: Recorded, *, may_borrow: bool) -> bool:
+    def _tolerate_other_arguments(self, call: OperationCall, recorded: Recorded, *, may_borrow: bool) -> bool:
         """Let a call keep its record despite other arguments if that is safe, and return whether it is.
 
         It is safe for an interrupted step of the same code, and if only arguments in `ignore_changes` differ. The
@@ -175,14 +178,14 @@ class Matcher:
             return False
         # The call has a record of its own from an earlier attempt, so it is another call that has moved here.
         if self._was_made_before_retry(call):
-            self.recalled.add(recorded.position)
+            self.wrongly_matched_positions.add(recorded.position)
             return False
         if is_edited:
-            self.loose += 1
+            self.loose_match_count += 1
         self.match_provisionally(recorded)
         return True
 
-    def _judge_other_call(
+    def _accept_or_conflict(
         self, call: OperationCall, recorded: Recorded, parts: dict[str, Any] | None
     ) -> Recorded | Conflict:
         """Return another call's record if a person has accepted it for this call, and otherwise a `Conflict`.
@@ -230,13 +233,13 @@ class Matcher:
         return any(any(pool.with_arguments(call.name, arguments_digest, call.kind)) for pool in pools)
 
     def _provisional_key(self, call: OperationCall) -> Hashable | None:
-        """Return the key under which `provisional` has this call's own record; None if it is not there."""
+        """Return the key under which `provisional_matches` has this call's own record; None if it is not there."""
         keys = (
             ((call.kind, call.name, arguments_digest) for arguments_digest in call.spelled_digests())
-            if self.provisional
+            if self.provisional_matches
             else ()
         )
-        return next(filter(self.provisional.__contains__, keys), None)
+        return next(filter(self.provisional_matches.__contains__, keys), None)
 
     def match_provisionally(self, recorded: Recorded) -> Recorded:
         """Note that a record was given to a changed call, and return the record.
@@ -244,12 +247,14 @@ class Matcher:
         Only steps and child runs that may have had an effect are tracked, because repeating any other does no harm.
         """
         if recorded.is_call and recorded.may_have_effect:
-            self.provisional[_call_of(recorded)] = self._ever_provisional[_call_of(recorded)] = recorded
+            self.provisional_matches[_call_key_of(recorded)] = self._all_provisional_matches[_call_key_of(recorded)] = (
+                recorded
+            )
         return recorded
 
     def take_provisional(self, call: OperationCall) -> Match | None:
         """Remove and return this call's own record, as an uncertain match, if another call has received it."""
-        recorded = self.provisional.pop(self._provisional_key(call), None)
+        recorded = self.provisional_matches.pop(self._provisional_key(call), None)
         return (
             None if recorded is None else Match(recorded, MatchResult.CHANGED, "its record was given to another call")
         )
@@ -287,10 +292,10 @@ class Matcher:
         any position, an uncertain match at the call's position, or a record that differs only in ignored arguments.
         """
         in_place = _best_match(self._history.undone.at(call.position), call)
-        if in_place is not None and in_place.match_result is MatchResult.SAME:
+        if in_place is not None and in_place.verdict is MatchResult.SAME:
             return in_place
         moved = _best_match(_equal_records(self._history.undone, call), call)
-        if moved is not None and moved.match_result >= MatchResult.ALIKE:
+        if moved is not None and moved.verdict >= MatchResult.ALIKE:
             return moved
         failed = (record for record in self._history.undone.at(call.position) if record.name == call.name)
         candidates = chain(failed, self._history.undone.interrupted(call.name, call.position))
@@ -306,13 +311,11 @@ class Matcher:
         reusable = self._history.reusable
         match = _best_match(chain(reusable.at(call.position), _equal_records(reusable, call)), call)
         failed = self._failed_before(call)
-        if match is not None and match.match_result is MatchResult.SAME:
+        if match is not None and match.verdict is MatchResult.SAME:
             return (
-                match._replace(match_result=MatchResult.ALIKE)
-                if _may_be_lookalike(call, match.recorded, failed)
-                else match
+                match._replace(verdict=MatchResult.ALIKE) if _may_be_lookalike(call, match.recorded, failed) else match
             )
-        is_weak = match is None or match.match_result is MatchResult.CHANGED
+        is_weak = match is None or match.verdict is MatchResult.CHANGED
         if is_weak and failed is not None:
             return None  # The call more likely repeats the failed step, which the retry is meant to execute.
         if is_weak:
@@ -325,7 +328,7 @@ class Matcher:
     def _failed_before(self, call: DescribedStep) -> Recorded | None:
         """Return the undone step that does not visibly differ from a call; None if there is none."""
         undone = self.find_undone(call)
-        return undone.recorded if undone is not None and undone.match_result >= MatchResult.ALIKE else None
+        return undone.recorded if undone is not None and undone.verdict >= MatchResult.ALIKE else None
 
     def take_key(self, call: DescribedStep, recorded: Recorded | None, root: str) -> tuple[str | None, Recorded | None]:
         """Choose the idempotency key of a step that is about to be executed.
@@ -346,21 +349,21 @@ class Matcher:
             new records must keep, or None.
         """
         if recorded is not None and not recorded.is_interrupted:
-            return _key_of(recorded, root), recorded
+            return _idempotency_key_of(recorded, root), recorded
         undone = self._take_undone(call, recorded, root)
         if undone is not None:
             # With the old digest, a replay sees that this call has taken the key.
             is_variant = any(undone.digest == variant.digest for variant in call.identify().variants)
             keeps_digest = is_variant or call.ignores_changes(undone)
-            return _key_of(undone, root), undone if keeps_digest else None
+            return _idempotency_key_of(undone, root), undone if keeps_digest else None
         # A task makes only one call, so any undone step here is that call, whatever defaults a deploy has added.
         if recorded is None and self._caller.workflow._is_task:
             recorded = next(reversed(self._history.undone.at(call.position)), None)
         if recorded is not None:
-            return _key_of(recorded, root), None
-        if not self._history.has_spent_key(call.position):
+            return _idempotency_key_of(recorded, root), None
+        if not self._history.is_key_used(call.position):
             return None, None
-        text = f"{call.name} {call.arguments.digest}{call.identify().stable}"
+        text = f"{call.name} {call.arguments.digest}{call.identify().stable_digest}"
         return f"{root}:{call.position}~{digest_of(text.encode())[:8]}", None
 
     def _take_undone(self, call: DescribedStep, interrupted: Recorded | None, root: str) -> Recorded | None:
@@ -372,7 +375,7 @@ class Matcher:
         if match is None:
             return None
         undone = match.recorded
-        if interrupted is not None and _key_of(interrupted, root) != _key_of(undone, root):
+        if interrupted is not None and _idempotency_key_of(interrupted, root) != _idempotency_key_of(undone, root):
             return None
         self._history.undone.remove(undone)
         if self._caller.generated_values is not None:
@@ -395,29 +398,34 @@ class Matcher:
     def take_moved_answer(self, position: str, call: OperationCall) -> Recorded | None:
         """Remove and return the oldest answer or message that the same request got at another position of its branch.
 
-        Returns None if there is none, or if a person's answer may have been about other work; see `_is_next`.
+        Returns None if there is none, or if a person's answer may have been about other work; see
+        `_has_repeated_calls_before`.
         """
-        history, branch_numbers = self._history, parts(position)[1::2]
+        history, branch_numbers = self._history, numbers_of(position)[1::2]
         requests = history.reusable.with_name(call.kind, call.name)
         answer = next(
             (
                 request
                 for request in requests
-                if parts(request.position)[1::2] == branch_numbers and call.can_reuse(request)
+                if numbers_of(request.position)[1::2] == branch_numbers and call.can_reuse(request)
             ),
             None,
         )
-        if answer is None or answer.position == position or not (call.name == "message" or _is_next(history, answer)):
+        if (
+            answer is None
+            or answer.position == position
+            or not (call.name == "message" or _has_repeated_calls_before(history, answer))
+        ):
             return None
         history.reusable.remove(answer)
         return answer
 
     def note_divergence(self, position: str) -> None:
-        """Add a `ctx.host` to `diverged` if a step in it does not reuse the outcome that is left at its position."""
+        """Add a `ctx.host` to `diverged_hosts` if one of its steps does not reuse the outcome at its position."""
         if (host := host_of(position)) and any(
             record.failure is None for record in self._history.reusable.at(position)
         ):
-            self.diverged.add(host)
+            self.diverged_hosts.add(host)
 
     def find_cut_off(self, position: str, call: OperationCall) -> Match | None:
         """Return an uncertain match if the same at-most-once step was cut off at this position, with other arguments.
@@ -436,7 +444,9 @@ class Matcher:
             InvalidValueError: another call has taken the record meanwhile.
         """
         accepted = self._history.reusable.take(position, call.kind, call.name, digest)
-        accepted = accepted or self._ever_provisional.get((call.kind, call.name, parse_fingerprint(digest).arguments))
+        accepted = accepted or self._all_provisional_matches.get(
+            (call.kind, call.name, parse_fingerprint(digest).arguments)
+        )
         if accepted is None or accepted.completed is None:
             subject = f"the outcome that was accepted for {call.kind} {call.name!r}"
             raise InvalidValueError(subject, (("$", "was given to another call meanwhile; retry the run"),))
@@ -444,13 +454,13 @@ class Matcher:
         return accepted if is_same_call else self.match_provisionally(accepted)
 
 
-def _key_of(recorded: Recorded, root: str) -> str:
+def _idempotency_key_of(recorded: Recorded, root: str) -> str:
     """Return the idempotency key that a recorded step had."""
     return recorded.key or f"{root}:{recorded.position}"
 
 
-def _call_of(recorded: Recorded) -> tuple[str, str | None, str]:
-    """Return the key of a record in `Matcher.provisional`."""
+def _call_key_of(recorded: Recorded) -> tuple[str, str | None, str]:
+    """Return the key of a record in `Matcher.provisional_matches`."""
     return recorded.kind, recorded.name, recorded.fingerprint.arguments
 
 
@@ -489,29 +499,30 @@ def _best_match(records: Iterable[Recorded], call: DescribedStep) -> Match | Non
     best: Match | None = None
     for record in records:
         if (record.kind, record.name) == ("step", call.name):
-            result = call.identify().match_result(record, in_place=record.position == call.position)
-            if result > (MatchResult.OTHER if best is None else best.match_result):
+            result = call.identify().compare(record, in_place=record.position == call.position)
+            if result > (MatchResult.OTHER if best is None else best.verdict):
                 best = Match(record, result)
             if result is MatchResult.SAME:
                 break
     return best
 
 
-def _is_next(history: History, answer: Recorded) -> bool:
+def _has_repeated_calls_before(history: History, answer: Recorded) -> bool:
     """Return whether the retry has repeated all steps and child runs that came just before an answer.
 
     Suppose the failed attempt ran ``draft(1)`` and got an approval, and the retry runs ``draft(2)`` instead. The
     approval was for the first draft, so it must be asked again. In a `ctx.host` the order of calls is unknown, so the
     result is always False. A wrong False only asks a person twice.
     """
-    since, until = parts(history.reusable.last_taken), parts(answer.position)
+    since, until = numbers_of(history.reusable.last_taken_position), numbers_of(answer.position)
     # Look back as far as the last reused record, or to the start if that did not come before the answer.
-    since = since if since < until and not is_beside(history.reusable.last_taken, answer.position) else ()
+    since = since if since < until and not are_concurrent(history.reusable.last_taken_position, answer.position) else ()
     unclaimed_positions = (
         record.position for record in (*history.reusable, *history.undone) if record.kind in ("step", "child")
     )
     has_skipped_call = any(
-        since < parts(position) < until and not is_beside(position, answer.position) for position in unclaimed_positions
+        since < numbers_of(position) < until and not are_concurrent(position, answer.position)
+        for position in unclaimed_positions
     )
     return not (has_skipped_call or host_of(answer.position))
 

@@ -23,52 +23,59 @@ from osprotocol._lifecycle.state import START_STEP, RunState
 from osprotocol._runtime.calls.arguments import (
     Arguments,
     arguments_digest,
+    arguments_for_display,
+    call_title,
     excerpt,
     is_last_encrypted,
-    named,
-    serialized,
-    shown,
-    titled,
-    unpacked,
+    serialized_arguments,
+    unwrap_partial,
+    with_parameter_names,
 )
-from osprotocol._runtime.calls.by_name import changed_names, names_of, spellings
-from osprotocol._runtime.calls.captured_state import BLURRED, TOPIC, has_changed
+from osprotocol._runtime.calls.by_name import argument_names, changed_names, spellings
+from osprotocol._runtime.calls.captured_state import TIMELESS_TOPIC_PREFIX, TOPIC_ATTRIBUTE, has_changed
 from osprotocol._runtime.calls.generated_values import GeneratedValues
 from osprotocol._runtime.calls.identity import Identity, MatchResult, had_iterators
 from osprotocol._runtime.calls.run_inputs import child_digest, old_child_digest
-from osprotocol._runtime.calls.scope import Scope
-from osprotocol._runtime.calls.task_inputs import changed_inputs, differs_by_defaults, input_names, without_spelling
+from osprotocol._runtime.calls.scope import ModuleScope
+from osprotocol._runtime.calls.task_inputs import (
+    changed_inputs,
+    differs_by_defaults,
+    input_names,
+    without_positional_count,
+)
 from osprotocol._runtime.calls.used_names import names_used, uses_patches
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded, describe
 from osprotocol._runtime.stored.fingerprints import (
     Fingerprint,
-    Passing,
+    PassedArgument,
     format_origin,
     parse_fingerprint,
 )
 from osprotocol._values.identity.copies import Copier
 from osprotocol._values.json import decode
-from osprotocol._values.large import expanded
+from osprotocol._values.large import expand_placeholder
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol._observers import unobserved
 from osprotocol.workflow import StepDefinition, Workflow
 
 __all__ = [
-    "BLURRED",
-    "TOPIC",
+    "TIMELESS_TOPIC_PREFIX",
+    "TOPIC_ATTRIBUTE",
     "Arguments",
     "CallArguments",
     "Caller",
     "DescribedStep",
     "Identity",
+    "ModuleScope",
     "OperationCall",
-    "Scope",
     "arguments_digest",
+    "arguments_for_display",
+    "call_title",
     "changed_inputs",
     "child_digest",
-    "copied",
+    "copy_arguments",
     "differs_by_defaults",
     "excerpt",
     "had_iterators",
@@ -76,12 +83,10 @@ __all__ = [
     "input_names",
     "is_last_encrypted",
     "old_child_digest",
-    "serialized",
-    "shown",
-    "titled",
-    "unpacked",
+    "serialized_arguments",
+    "unwrap_partial",
     "uses_patches",
-    "without_spelling",
+    "without_positional_count",
 ]  # fmt: skip
 
 CallArguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
@@ -89,7 +94,7 @@ CallArguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
 
 
 @lru_cache(maxsize=256)
-def _is_foreign(variable: contextvars.ContextVar[Any]) -> bool:
+def _is_user_variable(variable: contextvars.ContextVar[Any]) -> bool:
     """Return whether a context variable belongs to the user or a library, and not to osprotocol."""
     return not variable.name.startswith("osprotocol_")
 
@@ -114,7 +119,7 @@ class Caller:
         history: the records of earlier passes and attempts.
         cursor: how far this pass has replayed them.
         commits: the writes of this pass.
-        variables: the context variables as they were when the workflow's function was called.
+        initial_variables: the context variables as they were when the workflow's function was called.
         hosting: a context variable that is set in the tasks of a `ctx.host`.
         generated_values: None until the code calls `ctx.uuid()`, `ctx.random()` or `ctx.now()`.
         has_read_new_id: whether the run is a retry or fork and its code has read `ctx.id`, which differs from the id
@@ -124,7 +129,7 @@ class Caller:
         reload_input: loads a task's arguments again from its stored input. Set only if that input is long and plain
             JSON.
         _scope: the cached `scope`.
-        _names: the cached names for `may_call`, by the name of the step that the search skipped.
+        _used_names_by_skipped_step: the cached names for `may_call`, by the name of the step that the search skipped.
     """
 
     workflow: Workflow[..., Any]
@@ -132,19 +137,19 @@ class Caller:
     history: History
     cursor: ReplayCursor
     commits: Commits
-    variables: contextvars.Context
+    initial_variables: contextvars.Context
     hosting: contextvars.ContextVar[Any]
     generated_values: GeneratedValues | None = None
     has_read_new_id: bool = False
     inherited_closure: str | None = None
     reload_input: Callable[[], CallArguments] | None = None
-    _scope: Scope | None = None
-    _names: dict[str, set[str]] | None = None
+    _scope: ModuleScope | None = None
+    _used_names_by_skipped_step: dict[str, set[str]] | None = None
 
     @property
-    def scope(self) -> Scope:
+    def scope(self) -> ModuleScope:
         """The variables that exist outside the run. Each use creates a new object until `identify` caches one."""
-        return self._scope or Scope(self.workflow.function)
+        return self._scope or ModuleScope(self.workflow.function)
 
     def has_written(self, recorded: Recorded) -> bool:
         """Return whether a record was begun by this same version of the workflow's source."""
@@ -163,13 +168,15 @@ class Caller:
         For a request, the prompt is the name. The body of the step `besides` is not searched, because a step that calls
         the old function directly does not make the recorded call. `used_names.py` says what follows from a wrong guess.
         """
-        self._names = self._names or {}
-        if besides.name not in self._names:
-            self._names[besides.name] = names_used(self.workflow.function, self.scope, besides.name)
+        self._used_names_by_skipped_step = self._used_names_by_skipped_step or {}
+        if besides.name not in self._used_names_by_skipped_step:
+            self._used_names_by_skipped_step[besides.name] = names_used(
+                self.workflow.function, self.scope, besides.name
+            )
         name = (recorded.name or "").removeprefix(START_STEP)
         if recorded.kind == "request" and recorded.begun is not None:
             name = decode(recorded.begun.value).get("prompt", "")
-        return name in self._names[besides.name]
+        return name in self._used_names_by_skipped_step[besides.name]
 
     @unobserved
     def identify(self, definition: StepDefinition, arguments: Arguments) -> Identity:
@@ -178,9 +185,9 @@ class Caller:
         # A run with a single step needs the scope only once, so it is cached only after there are records.
         if self.commits.seen or self.history.recorded or self.history.reusable:
             self._scope = scope
-        return Identity(scope, code, definition, arguments, (self.own_variables(), self.run_id))
+        return Identity(scope, code, definition, arguments, (self.variables_set_by_code(), self.run_id))
 
-    def own_variables(self) -> list[tuple[str, Any]]:
+    def variables_set_by_code(self) -> list[tuple[str, Any]]:
         """Return the context variables that the workflow's code has set, as (name, value).
 
         The list is empty inside `ctx.host`, where a framework sets variables of its own.
@@ -188,8 +195,8 @@ class Caller:
         changed: list[tuple[str, Any]] = []
         if self.hosting.get() is not None:
             return changed
-        initial = self.variables
-        for variable in filter(_is_foreign, contextvars.copy_context()):
+        initial = self.initial_variables
+        for variable in filter(_is_user_variable, contextvars.copy_context()):
             if (value := variable.get()) is not initial.get(variable, initial):
                 changed.append((variable.name, value))
         return changed
@@ -350,13 +357,13 @@ class DescribedStep(OperationCall):
         self.caller, self.position, self.definition, self.arguments = caller, position, definition, arguments
         self.copies: CallArguments | None = None
         self.identity: Identity | None = None
-        self.names: Mapping[str, Passing] | None = None
+        self.names: Mapping[str, PassedArgument] | None = None
 
     def complete(self) -> None:
         """Compute the full digest and the argument names for the call's records, and copy its arguments."""
         arguments, origin = self.arguments, self.definition.origin
         has_only_scalars = arguments.content is None
-        if has_only_scalars and origin and not self.caller.own_variables():
+        if has_only_scalars and origin and not self.caller.variables_set_by_code():
             # A plain function with scalar arguments captures nothing. `Identity` would compute the same digest at
             # several times the cost.
             parts = arguments.parts()
@@ -364,17 +371,17 @@ class DescribedStep(OperationCall):
         else:
             identity = self.identify()
             parts, self.digest = identity.fingerprint.parts, identity.digest
-        self.names = names_of(arguments, self.definition.parameters, parts)
+        self.names = argument_names(arguments, self.definition.parameters, parts)
         if not has_only_scalars and self.copies is None:
-            self.copies = copied(arguments.args, arguments.kwargs)
+            self.copies = copy_arguments(arguments.args, arguments.kwargs)
 
     def describe_data(self) -> None:
         """Compute the digests and names of the arguments for the records, but no identity and no copies."""
         parts = self.arguments.parts()
         self.digest = self.arguments.digest + parts
-        self.names = names_of(self.arguments, self.definition.parameters, parts)
+        self.names = argument_names(self.arguments, self.definition.parameters, parts)
 
-    def respell(self) -> None:
+    def adopt_earlier_spelling(self) -> None:
         """Adopt the spelling and the name under which an earlier attempt recorded this call, so that digests match.
 
         If the failed attempt called ``pay("ann", 5)`` and the repaired code calls ``pay("ann", cents=5)``, the retry
@@ -387,7 +394,7 @@ class DescribedStep(OperationCall):
                 continue
             # Copy first, so that the function still gets the arguments as the code has passed them.
             if spelling is not self.arguments:
-                self.copies = copied(self.arguments.args, self.arguments.kwargs)
+                self.copies = copy_arguments(self.arguments.args, self.arguments.kwargs)
                 self.identity = None
             self.name, self.arguments = name, spelling
             return
@@ -430,12 +437,12 @@ class DescribedStep(OperationCall):
         # Releases up to 0.3.0 recorded only the name of an interrupted step, so there is nothing to compare.
         parts = None if recorded.digest is None else self.arguments.differing(recorded.fingerprint)
         if parts is not None:
-            return None if self.changed(recorded) == set() else named(self.definition.function, parts)
+            return None if self.changed(recorded) == set() else with_parameter_names(self.definition.function, parts)
         caller = self.caller
         if recorded.completed is None and self._is_other_function(recorded):
             return {"function": self.name}
         is_inherited = caller.has_read_new_id and recorded.code is None and not caller.history.has_old_claim
-        return {"closure": caller.run_id} if is_inherited and self._holds(caller.run_id) else None
+        return {"closure": caller.run_id} if is_inherited and self._closure_contains(caller.run_id) else None
 
     @property
     def step(self) -> StepDefinition:
@@ -467,30 +474,34 @@ class DescribedStep(OperationCall):
         return has_function_name and not self.caller.may_call(recorded, self)
 
     def mentions(self, text: str) -> bool:
-        return super().mentions(text) or self._holds(text) or text in repr(self.identify().captured_state.attributes)
+        return (
+            super().mentions(text)
+            or self._closure_contains(text)
+            or text in repr(self.identify().captured_state.attributes)
+        )
 
     def _is_other_function(self, recorded: Recorded) -> bool:
         """Return whether an edit has put another lambda or object in the place of an interrupted step."""
         is_edited = recorded.is_interrupted and recorded.digest and not self.caller.has_written(recorded)
-        return bool(is_edited) and self.identify().match_result(recorded, in_place=False) is MatchResult.OTHER
+        return bool(is_edited) and self.identify().compare(recorded, in_place=False) is MatchResult.OTHER
 
-    def _holds(self, text: str) -> bool:
+    def _closure_contains(self, text: str) -> bool:
         """Return whether the data in the step's closure contains a text."""
         return not self.definition.origin and text in repr(self.identify().captured_state.held)
 
     def is_accepted(self, recorded: Recorded) -> bool:
         """Return whether a person has accepted a record for this call, under the digest of any release."""
         digests = (
-            (self.digest, self.arguments.released.digest, *self.arguments.old_digests) if recorded.accepted else ()
+            (self.digest, self.arguments.legacy_form.digest, *self.arguments.old_digests) if recorded.accepted else ()
         )
         return any((self.name, digest) in recorded.accepted for digest in digests)
 
     def show(self) -> dict[str, Any]:
-        return named(self.definition.function, shown(*self.original_arguments))
+        return with_parameter_names(self.definition.function, arguments_for_display(*self.original_arguments))
 
     def serialized(self) -> dict[str, Any]:
         function = self.definition.function
-        return named(function, serialized(*self.original_arguments, function))
+        return with_parameter_names(function, serialized_arguments(*self.original_arguments, function))
 
     def excerpt(self, failures: int) -> dict[str, Any]:
         """Return an excerpt of the arguments for the record of the step's first failure; after later ones, nothing.
@@ -503,10 +514,10 @@ class DescribedStep(OperationCall):
         return {"arguments": excerpt(self.definition.function, args, kwargs)}
 
     def load(self, outcome: str) -> object:
-        return self.definition.result.load(expanded(outcome))
+        return self.definition.result.load(expand_placeholder(outcome))
 
 
-def copied(args: tuple[Any, ...], kwargs: dict[str, Any]) -> CallArguments:
+def copy_arguments(args: tuple[Any, ...], kwargs: dict[str, Any]) -> CallArguments:
     """Return copies of the arguments for a step to work on.
 
     A step that changed the workflow's own objects would break replay, because a replayed step changes nothing.

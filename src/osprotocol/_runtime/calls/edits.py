@@ -91,7 +91,7 @@ def parameter_of(path: str) -> str:
     return path.partition(".")[0].partition("[")[0]
 
 
-def lines_for(edits: Iterable[Edit]) -> Iterator[str]:
+def decorator_advice(edits: Iterable[Edit]) -> Iterator[str]:
     """Yield advice for each edited step, with the decorator line that lets it keep its records.
 
     The advice for changed arguments is worded as an alternative, so it must follow `PATCH_ADVICE`.

@@ -18,13 +18,13 @@ from contextvars import ContextVar
 
 from osprotocol._lifecycle.positions import groups_around
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.compat.old_journals import counts_generated_values, has_room_for_generated_values
+from osprotocol._runtime.compat.old_journals import counts_generated_values, may_have_generated_values
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import UNCERTAIN_GENERATED_VALUES
 from osprotocol._runtime.subjects import short_digest
 
-_seen: ContextVar[int] = ContextVar("osprotocol_draws", default=0)
+_seen_digest_sum: ContextVar[int] = ContextVar("osprotocol_draws", default=0)
 """The sum of the digests of the generated values that the code of this asyncio task has seen."""
 
 
@@ -33,10 +33,10 @@ class GeneratedValues:
 
     Attributes:
         are_counted: False if a release up to 0.2.0 has executed the run. Its values derive from their positions.
-        unconfirmed: the checksums of the earlier attempts' calls that have lost their positions, except those confirmed
-            since.
-        _unmarked: the checksum to assume for a record without one. Empty means that its code saw no generated value,
-            but releases up to 0.2.0 recorded no checksums, so theirs may be unknown.
+        unconfirmed_checksums: the checksums of the earlier attempts' calls that have lost their positions, except those
+            confirmed since.
+        _default_checksum: the checksum to assume for a record without one. Empty means that its code saw no generated
+            value, but releases up to 0.2.0 recorded no checksums, so theirs may be unknown.
         _counts: how many values each (branch, kind) has generated.
         _key_by_group: the key of each gather, map, race or `ctx.host` that has generated a value, by its position.
         _sum_by_group: the sum of the digests of the values that each group's branches have seen, until `join`.
@@ -45,18 +45,18 @@ class GeneratedValues:
 
     def __init__(self, history: History, state: RunState) -> None:
         self.are_counted = counts_generated_values(history, state)
-        self._unmarked = (
-            UNCERTAIN_GENERATED_VALUES if not self.are_counted and has_room_for_generated_values(history) else ""
+        self._default_checksum = (
+            UNCERTAIN_GENERATED_VALUES if not self.are_counted and may_have_generated_values(history) else ""
         )
         calls = (record for record in (*history.reusable, *history.undone) if record.kind in ("step", "child"))
-        self.unconfirmed = set(map(self._checksum_of, calls)) - {""}
-        self._confirmed = {""}
+        self.unconfirmed_checksums = set(map(self._checksum_of, calls)) - {""}
+        self._confirmed_checksums = {""}
         self._counts = Counter[tuple[str, str]]()
         self._key_by_group: dict[str, str] = {}
         self._sum_by_group = Counter[str]()
         self._has_late_uuid = False
 
-    def key_at(self, position: str, kind: str) -> str:
+    def next_key(self, position: str, kind: str) -> str:
         """Count a new value of a kind, such as ``uuid``, and return the key from which that value derives.
 
         The first UUID at the top level has the key ``//uuid1``, and the first in the second branch of a group has
@@ -67,7 +67,7 @@ class GeneratedValues:
         branch = position.rpartition(".")[0]
         group, _, branch_number = branch.rpartition(".")
         if group and group not in self._key_by_group:
-            self._key_by_group[group] = self.key_at(group, "group")
+            self._key_by_group[group] = self.next_key(group, "group")
         self._counts[branch, kind] += 1
         return f"{self._key_by_group.get(group, '')}/{branch_number}/{kind}{self._counts[branch, kind]}"
 
@@ -77,14 +77,14 @@ class GeneratedValues:
         `is_late_uuid` says that it is a UUID, and was generated after the replayed part of the run.
         """
         digest = int(short_digest(key.encode()), 16)
-        _seen.set(_seen.get() + digest)
+        _seen_digest_sum.set(_seen_digest_sum.get() + digest)
         for group in groups_around(position):
             self._sum_by_group[group] += digest
         self._has_late_uuid |= is_late_uuid
 
     def join(self, group: str) -> None:
         """Add the values that a finished group's branches have seen to the checksum of the task that awaited it."""
-        _seen.set(_seen.get() + self._sum_by_group.pop(group, 0))
+        _seen_digest_sum.set(_seen_digest_sum.get() + self._sum_by_group.pop(group, 0))
 
     @property
     def checksum(self) -> str:
@@ -92,7 +92,7 @@ class GeneratedValues:
 
         While the task's values may have shifted, it is `UNCERTAIN_GENERATED_VALUES`, which no later retry confirms.
         """
-        return UNCERTAIN_GENERATED_VALUES if self.are_uncertain else _checksum()
+        return UNCERTAIN_GENERATED_VALUES if self.are_uncertain else _current_checksum()
 
     def note_reuse(self, position: str, reused: Recorded) -> None:
         """Note that the current task reuses a record. A step or child run without a checksum gets this task's."""
@@ -103,15 +103,15 @@ class GeneratedValues:
     @property
     def are_uncertain(self) -> bool:
         """Whether the values that the current task has seen may differ from those in an earlier attempt."""
-        return bool(self.unconfirmed) and _checksum() not in self._confirmed
+        return bool(self.unconfirmed_checksums) and _current_checksum() not in self._confirmed_checksums
 
     def confirm(self, position: str, recorded: Recorded) -> None:
         """Confirm the current task's checksum if a record that the task repeats at a position has the same one."""
         # Up to release 0.2.0, values derived from positions, so the same position implies the same values.
         is_in_place = not self.are_counted and not recorded.details.generated_values and recorded.position == position
-        if self.unconfirmed and (is_in_place or self._checksum_of(recorded) == _checksum()):
-            self._confirmed.add(_checksum())
-            self.unconfirmed.discard(_checksum())
+        if self.unconfirmed_checksums and (is_in_place or self._checksum_of(recorded) == _current_checksum()):
+            self._confirmed_checksums.add(_current_checksum())
+            self.unconfirmed_checksums.discard(_current_checksum())
 
     def may_have_shifted(self, recorded: Recorded) -> bool:
         """Return whether shifted values may explain why a call of the current task differs from a record.
@@ -120,12 +120,12 @@ class GeneratedValues:
         a late UUID, because a different line of code may have received the UUID that the recorded call had.
         """
         checksum = self._checksum_of(recorded)
-        return checksum in self.unconfirmed and (checksum != _checksum() or self._has_late_uuid)
+        return checksum in self.unconfirmed_checksums and (checksum != _current_checksum() or self._has_late_uuid)
 
     def _checksum_of(self, recorded: Recorded) -> str:
-        return recorded.details.generated_values or self._unmarked
+        return recorded.details.generated_values or self._default_checksum
 
 
-def _checksum() -> str:
+def _current_checksum() -> str:
     """Return the checksum of the values that the current task has seen; empty if it has seen none."""
-    return f"{seen:x}" if (seen := _seen.get()) else ""
+    return f"{seen:x}" if (seen := _seen_digest_sum.get()) else ""

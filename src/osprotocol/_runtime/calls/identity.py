@@ -32,14 +32,14 @@ from osprotocol._definition.callables import origin_of
 from osprotocol._introspection.lambdas import lambdas_in
 from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.calls.captured_state import CapturedState, bytecode_words
-from osprotocol._runtime.calls.scope import Scope
+from osprotocol._runtime.calls.scope import ModuleScope
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import Fingerprint, IdentityDigests, IdentityFlags, format_fingerprint
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol.workflow import StepDefinition
 
 _DIGEST_CHARACTERS = 12
-_LAYOUTS = 16
+_MAX_LAYOUTS = 16
 """The maximum number of layouts that `Identity.variants` tries. A layout says which packages count as installed."""
 
 
@@ -90,7 +90,7 @@ class Identity:
 
     def __init__(
         self,
-        scope: Scope,
+        scope: ModuleScope,
         code: str | None,
         definition: StepDefinition,
         arguments: Arguments,
@@ -106,7 +106,7 @@ class Identity:
         # A plain function has an `origin`, which identifies it completely, so only the arguments need inspecting.
         captured_state.add(None if origin else definition.function, content)
         captured_state.add_variables(*variables)
-        self.has_legacy_digest = bool(captured_state.legacy_groups) or arguments.has_legacy_digest
+        self.has_legacy_digest = bool(captured_state.groups_with_legacy_digest) or arguments.has_legacy_digest
         may_differ_from_release = self.has_legacy_digest or (content is not None and content.has_array)
         flags = IdentityFlags(
             is_opaque=captured_state.is_opaque,
@@ -130,7 +130,7 @@ class Identity:
         self.digest = format_fingerprint(self.fingerprint)
 
     @property
-    def is_visible(self) -> bool:
+    def is_fully_comparable(self) -> bool:
         """Whether everything that the call receives could be read, and is covered by its digests."""
         flags = self._digests.flags
         return not (flags.is_opaque or flags.is_unknown or flags.is_cut)
@@ -140,7 +140,7 @@ class Identity:
         """Whether the call depends on more than the data in its arguments, such as a closure or an object."""
         state = self.captured_state
         facts = state.iterators, state.text, state.names, state.held, state.attributes, state.kinds
-        return any(facts) or not self.is_visible
+        return any(facts) or not self.is_fully_comparable
 
     @property
     def has_objects(self) -> bool:
@@ -148,16 +148,16 @@ class Identity:
         return bool(self._digests.attributes)
 
     @property
-    def stable(self) -> str:
+    def stable_digest(self) -> str:
         """The digests of the call's closure and objects, which tell it from other calls with the same data.
 
         Empty if they may differ in the next pass: because reading stopped early, or because an object is shared.
         """
         digests = self._digests
-        return "" if digests.flags.is_cut or self._is_shared else digests.held + digests.attributes
+        return "" if digests.flags.is_cut or self._has_shared_objects else digests.held + digests.attributes
 
     @property
-    def _is_shared(self) -> bool:
+    def _has_shared_objects(self) -> bool:
         """Whether the digests cover the content of an object that exists outside the run."""
         return any(map(self.is_shared, self.captured_state.mutable))
 
@@ -171,7 +171,7 @@ class Identity:
 
         Release 0.2.0 computed some digests differently. And objects of installed packages are read less deeply than the
         user's own, so the digests change if a package ``shop`` is a source checkout in one deploy and is installed in
-        the next. There is a variant for each combination of such packages, up to `_LAYOUTS`.
+        the next. There is a variant for each combination of such packages, up to `_MAX_LAYOUTS`.
         """
         variants, layouts = [], [frozenset[str]()]
         # The list grows during the loop, because reading one package differently may reveal objects of others.
@@ -180,12 +180,12 @@ class Identity:
             variants += [variant] if moved else []
             variants += [self._variant(moved, is_portable=False)] if variant.has_legacy_digest else []
             next_layouts = [moved | {package} for package in sorted(variant.captured_state.packages)]
-            layouts += [layout for layout in next_layouts if layout not in layouts][: _LAYOUTS - len(layouts)]
+            layouts += [layout for layout in next_layouts if layout not in layouts][: _MAX_LAYOUTS - len(layouts)]
         return variants
 
     def _variant(self, moved: frozenset[str], *, is_portable: bool) -> Identity:
         """Return the identity of the same call, computed with other settings."""
-        scope, arguments = self.scope, self.arguments if is_portable else self.arguments.released
+        scope, arguments = self.scope, self.arguments if is_portable else self.arguments.legacy_form
         # `parts_read` decides how much a call may read. The variant must get the limit that this call had, and must not
         # lower the limit of later calls.
         parts_read, scope.parts_read = scope.parts_read, self._parts_read
@@ -195,7 +195,7 @@ class Identity:
         scope.parts_read = parts_read
         return variant
 
-    def match_result(self, record: Recorded, *, in_place: bool) -> MatchResult:
+    def compare(self, record: Recorded, *, in_place: bool) -> MatchResult:
         """Return how closely the call matches a record.
 
         `in_place` says that the record was made at the call's own position, which is evidence for the same call.
@@ -205,20 +205,22 @@ class Identity:
         if self.arguments.differing(fingerprint) is not None:
             # Other data proves another call, unless release 0.2.0 may have digested this data with other libraries.
             is_portable = stored is not None and stored.flags.is_portable
-            may_have_legacy_digest = not is_portable and self.arguments.may_have_had(fingerprint)
+            may_have_legacy_digest = not is_portable and self.arguments.may_match_legacy_digest(fingerprint)
             return MatchResult.CHANGED if may_have_legacy_digest else MatchResult.OTHER
         if stored is None:
-            return self._match_result_for_old(fingerprint, in_place)
+            return self._compare_arguments_only(fingerprint, in_place)
         if not self._has_code_of(record):
-            stored = self._after_rename(stored)
+            stored = self._with_current_function_name(stored)
         closest = self._closest_variant(fingerprint.arguments, stored)
         current = closest._digests
         # Compare as if the groups that an upgrade may have changed were equal. If they were not, the result is at best
         # uncertain.
-        excused = stored._replace(**{name: getattr(current, name) for name in self._unproven(closest, stored, record)})
-        has_visible_variant = any(variant.is_visible for variant in (self, *self.variants))
+        excused = stored._replace(
+            **{name: getattr(current, name) for name in self._version_dependent_groups(closest, stored, record)}
+        )
+        has_visible_variant = any(variant.is_fully_comparable for variant in (self, *self.variants))
         is_fully_covered = has_visible_variant and not closest.captured_state.is_private_cut and stored == current
-        result = closest._compare(record, excused, in_place, is_fully_covered)
+        result = closest._compare_digests(record, excused, in_place, is_fully_covered)
         return result if excused == stored else min(result, MatchResult.CHANGED)
 
     def _closest_variant(self, arguments_digest: str, stored: IdentityDigests) -> Identity:
@@ -227,7 +229,7 @@ class Identity:
         with_same_arguments = [variant for variant in variants if variant.arguments.digest == arguments_digest]
         return max(with_same_arguments or variants, key=lambda variant: sum(map(eq, variant._digests, stored)))
 
-    def _after_rename(self, stored: IdentityDigests) -> IdentityDigests:
+    def _with_current_function_name(self, stored: IdentityDigests) -> IdentityDigests:
         """Return a record's digests as they would be under the function's present name.
 
         If ``charge`` was renamed to ``charge_card`` and given ``@step(name="charge")``, old records have the digest of
@@ -238,13 +240,13 @@ class Identity:
         old, new = f"{crc32(former_name.encode()):08x}", self._name_digest
         return stored._replace(kinds=new + stored.kinds[len(old) :]) if new and stored.kinds.startswith(old) else stored
 
-    def _unproven(self, closest: Identity, stored: IdentityDigests, record: Recorded) -> set[str]:
+    def _version_dependent_groups(self, closest: Identity, stored: IdentityDigests, record: Recorded) -> set[str]:
         """Return the names of the groups whose digests may differ only because Python or a library was upgraded."""
-        current, groups = closest._digests, set(closest.captured_state.foreign)
+        current, groups = closest._digests, set(closest.captured_state.library_dependent_groups)
         if not (stored.flags.is_portable and current.flags.is_portable):
-            groups |= self.captured_state.legacy_groups | closest.captured_state.legacy_groups
+            groups |= self.captured_state.groups_with_legacy_digest | closest.captured_state.groups_with_legacy_digest
             # If this Python gives the recorded text to a lambda of the file, no upgrade has changed that text.
-            groups -= {"text"} if stored.text in self._texts_of_lambdas else set()
+            groups -= {"text"} if stored.text in self._legacy_lambda_digests else set()
         name_digest = self._name_digest
         # An upgrade of a library may have moved or renamed the step's function.
         has_moved = not stored.kinds.startswith(name_digest) and self.scope.is_library(
@@ -256,7 +258,7 @@ class Identity:
         return groups if self._has_code_of(record) else groups - {"kinds"}
 
     @cached_property
-    def _texts_of_lambdas(self) -> set[str]:
+    def _legacy_lambda_digests(self) -> set[str]:
         """The ``text`` digests that release 0.2.0 would give the lambdas in the step's file, on this Python.
 
         Empty unless the step is a lambda.
@@ -271,7 +273,7 @@ class Identity:
         """Return whether the workflow's source is known to be the same as when the record was made."""
         return self._code is not None and record.code == self._code
 
-    def _compare(
+    def _compare_digests(
         self, record: Recorded, stored: IdentityDigests, in_place: bool, is_fully_covered: bool
     ) -> MatchResult:
         """Return the result of comparing the call's digests with a record's, whose arguments are known to match.
@@ -289,7 +291,7 @@ class Identity:
         # Digests of an incomplete reading depend on where it stopped, so they prove nothing either way.
         if either_flags.is_cut:
             return MatchResult.ALIKE if stored == current else MatchResult.CHANGED
-        by_difference = self._judge_difference(record, stored, in_place)
+        by_difference = self._result_of_first_difference(record, stored, in_place)
         if by_difference is not None:
             return by_difference
         if either_flags.is_unknown:
@@ -310,7 +312,9 @@ class Identity:
         has_other_fields = len(record.fingerprint.parts) != len(self.fingerprint.parts)
         return has_other_fields and not self._has_code_of(record)
 
-    def _judge_difference(self, record: Recorded, stored: IdentityDigests, in_place: bool) -> MatchResult | None:
+    def _result_of_first_difference(
+        self, record: Recorded, stored: IdentityDigests, in_place: bool
+    ) -> MatchResult | None:
         """Return what the first group that differs proves about the call; None if no difference counts.
 
         The order matters. For example, an object that has a name in only one of the two passes is read differently in
@@ -320,19 +324,21 @@ class Identity:
         if stored.names != current.names:
             return MatchResult.CHANGED
         if stored.kinds != current.kinds:  # a deploy may also have renamed something
-            return MatchResult.OTHER if self._has_code_of(record) and not self._is_shared else MatchResult.CHANGED
+            return (
+                MatchResult.OTHER if self._has_code_of(record) and not self._has_shared_objects else MatchResult.CHANGED
+            )
         if stored.held != current.held:
-            return MatchResult.CHANGED if self._is_shared else MatchResult.OTHER
+            return MatchResult.CHANGED if self._has_shared_objects else MatchResult.OTHER
         if stored.attributes != current.attributes:
-            return MatchResult.CHANGED if in_place or self._is_shared else MatchResult.OTHER
+            return MatchResult.CHANGED if in_place or self._has_shared_objects else MatchResult.OTHER
         if stored.state != current.state:
             return MatchResult.CHANGED
         # The private data of a shared library object, such as a client's connection pool, changes all the time.
-        if stored.private != current.private and not all(map(self.is_shared, self.captured_state.hiding)):
+        if stored.private != current.private and not all(map(self.is_shared, self.captured_state.library_objects)):
             return MatchResult.CHANGED
         return None
 
-    def _match_result_for_old(self, recorded: Fingerprint, in_place: bool) -> MatchResult:
+    def _compare_arguments_only(self, recorded: Fingerprint, in_place: bool) -> MatchResult:
         """Compare the call with a record that has only the digest of its JSON arguments, as release 0.1 wrote."""
         arguments = self.arguments
         has_undigested_data = arguments.has_iterator or arguments.has_data_without_json

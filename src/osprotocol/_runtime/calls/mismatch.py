@@ -19,29 +19,29 @@ from osprotocol._lifecycle.positions import is_position
 from osprotocol._lifecycle.saga_records import UNDO_REGISTERED
 from osprotocol._runtime.calls.arguments import with_serialized
 from osprotocol._runtime.calls.describe import Caller, OperationCall
-from osprotocol._runtime.calls.edits import PATCH_ADVICE, Edit, edit_of, lines_for, parameter_of
+from osprotocol._runtime.calls.edits import PATCH_ADVICE, Edit, decorator_advice, edit_of, parameter_of
 from osprotocol._runtime.calls.identity import MatchResult
 from osprotocol._runtime.failures import text_of
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.stored.events import CRASH, RENAME
+from osprotocol._runtime.stored.events import ACCEPTED_CRASH, ACCEPTED_RENAME
 from osprotocol._values.json import encode
 from osprotocol._values.large import needs_loading
-from osprotocol._values.redaction import hide, mark_of, redact
+from osprotocol._values.redaction import mask_declared_secrets, redact, secrets_schema_of
 from osprotocol.errors import InvalidValueError, _prices
 from osprotocol.protocol.large import preview
 
-INPUT = "input"
+INPUT_KEY = "input"
 """Takes the place of a position in `Difference.key` if the mismatch is in the run's input."""
-SHOWN_CHARACTERS = 2_000
+MAX_SHOWN_CHARACTERS = 2_000
 """A request's payload omits arguments and results whose JSON is longer than this."""
-NEW_ID = "ctx.id is new in each retry and fork, so use ctx.root_id for what has to stay the same"
+NEW_ID_ADVICE = "ctx.id is new in each retry and fork, so use ctx.root_id for what has to stay the same"
 """The advice for a call that may differ only because a retry or fork has another `ctx.id`."""
-_PROBLEMS = 5
+_MAX_PROBLEMS = 5
 """How many validation problems a mismatch lists at most."""
-_EFFECTS = {
-    INPUT: "to continue without these fields",
-    RENAME: "to lose the stored value",
-    CRASH: (
+_ACCEPT_EFFECT_BY_NAME = {
+    INPUT_KEY: "to continue without these fields",
+    ACCEPTED_RENAME: "to lose the stored value",
+    ACCEPTED_CRASH: (
         f"to continue with this code ({_prices.ACCEPT_AFTER_CRASH}). "
         "'osp respond REQUEST accept --alike' answers for all runs that have stopped in the same way"
     ),
@@ -68,7 +68,7 @@ class Conflict(NamedTuple):
 class AcceptAs(NamedTuple):
     """What the answer ``accept`` stores, so that a record matches from then on."""
 
-    name: str  # of the call that the code makes, or `CRASH`, `INPUT` or `RENAME`
+    name: str  # of the call that the code makes, or `ACCEPTED_CRASH`, `INPUT_KEY` or `ACCEPTED_RENAME`
     digest: str | None
 
 
@@ -83,7 +83,7 @@ class Difference(NamedTuple):
     """A disagreement between the code and its journal, described for a person.
 
     Attributes:
-        key: the position; `INPUT` for the run's input.
+        key: the position; `INPUT_KEY` for the run's input.
         recorded: what the journal has there, in words, such as "step charge".
         asked: what the code does there, in words.
         text: both in one sentence.
@@ -120,7 +120,7 @@ class Difference(NamedTuple):
             )
         sentences = [self.text, "Nothing new was executed", advice, *advice_for((self,))]
         if self.accept is not None:
-            effect = _UNDO_EFFECT if self.is_undo else _EFFECTS.get(self.accept.name, _USUAL_EFFECT)
+            effect = _UNDO_EFFECT if self.is_undo else _ACCEPT_EFFECT_BY_NAME.get(self.accept.name, _USUAL_EFFECT)
             sentences.append(f"You can also answer 'accept' {effect}")
         return ". ".join(sentences) + "."
 
@@ -147,7 +147,7 @@ def advice_for(differences: Sequence[Difference]) -> list[str]:
     ]
     edits = [difference.edit for difference in edited if difference.edit is not None and difference.edit.decorator]
     needs_patch = not all(difference.edit and difference.edit.is_rename for difference in edited)
-    return [*remedies, *([PATCH_ADVICE] if needs_patch else []), *lines_for(edits)]
+    return [*remedies, *([PATCH_ADVICE] if needs_patch else []), *decorator_advice(edits)]
 
 
 def difference_of(
@@ -167,18 +167,20 @@ def difference_of(
         in_code = f"{in_code} with other arguments ({', '.join(_paths_to_name(arguments, changed))})"
         text = f"At position {position}, the code has {in_code} than the journal"
     if parts is not None and caller.has_read_new_id:
-        text = f"{text}. {NEW_ID}"
+        text = f"{text}. {NEW_ID_ADVICE}"
     # The payload is stored, and a secret that is passed to a step must never be.
     values = {"arguments": redact(arguments, fully=True)}
     if recorded.completed is not None and recorded.completed.type == "step.completed":
-        values["result"] = hide(preview(recorded.completed.value)[0], mark_of(recorded.completed.value))
+        values["result"] = mask_declared_secrets(
+            preview(recorded.completed.value)[0], secrets_schema_of(recorded.completed.value)
+        )
     accept, edit = None, None
     if _can_substitute(recorded, call, load_large) and not is_still_called(recorded, call, caller):
         accept = AcceptAs(call.name, call.digest)
         edit = None if call.kind == "request" else edit_of(recorded, call)
     is_same_code = caller.has_written(recorded)
     difference = Difference(
-        position, in_journal, in_code, text, _shown(values), accept, may_replace, is_same_code, edit
+        position, in_journal, in_code, text, _displayable(values), accept, may_replace, is_same_code, edit
     )
     return difference._replace(is_undo=recorded.last.type == UNDO_REGISTERED)
 
@@ -203,13 +205,13 @@ def is_still_called(recorded: Recorded, call: OperationCall, caller: Caller) -> 
     return recorded.description != call.description and caller.may_call(recorded, call)
 
 
-def after_crash(position: str, call_description: str, caller: Caller) -> Difference:
+def difference_after_crash(position: str, call_description: str, caller: Caller) -> Difference:
     """Describe the first new call of changed code, at a position where a lost worker may have begun another step."""
     text = (
         f"At position {position}, a worker with other code was lost while it may have been executing a step. "
         f"The code now has {call_description} there"
     )
-    accept = AcceptAs(CRASH, caller.workflow._source_version)
+    accept = AcceptAs(ACCEPTED_CRASH, caller.workflow._source_version)
     return Difference(position, "a step that may have begun", call_description, text, {"interrupted": True}, accept)
 
 
@@ -258,26 +260,26 @@ def _can_take_key(interrupted: Recorded, call: OperationCall) -> bool:
     return interrupted.name != call.name and call.changed(interrupted) == set()
 
 
-def _shown(values: dict[str, Any]) -> dict[str, Any]:
+def _displayable(values: dict[str, Any]) -> dict[str, Any]:
     """Return the values that are neither empty nor too long for a payload."""
-    return {name: value for name, value in values.items() if value and len(encode(value)) <= SHOWN_CHARACTERS}
+    return {name: value for name, value in values.items() if value and len(encode(value)) <= MAX_SHOWN_CHARACTERS}
 
 
-def misfit(key: str, value_description: str, error: Exception) -> Difference:
+def type_mismatch(key: str, value_description: str, error: Exception) -> Difference:
     """Describe a stored value that its current type rejects.
 
     Args:
-        key: the position of the value's record, or `INPUT`.
+        key: the position of the value's record, or `INPUT_KEY`.
         value_description: what the value is, such as "result of step charge".
         error: what loading the value has raised.
     """
     problems = [("$", f"{type(error).__name__}: {text_of(error)}")]
     if isinstance(error, InvalidValueError):
-        problems = list(error.problems)[:_PROBLEMS]
+        problems = list(error.problems)[:_MAX_PROBLEMS]
     details = "; ".join(f"{path}: {message}" for path, message in problems)
     values = {"problems": [{"path": path, "message": message} for path, message in problems]}
     text = f"The stored {value_description} no longer fits its type: {details}"
-    return Difference(key, f"the {value_description}", f"a value that fits: {details}", text, _shown(values))
+    return Difference(key, f"the {value_description}", f"a value that fits: {details}", text, _displayable(values))
 
 
 class Match(NamedTuple):
@@ -285,20 +287,20 @@ class Match(NamedTuple):
 
     Attributes:
         recorded: the record.
-        match_result: how certain the match is.
-        doubt: if the arguments differ, why that does not prove another call. It completes a sentence of the prompt.
+        verdict: how certain the match is.
+        reason: if the arguments differ, why that does not prove another call. It completes a sentence of the prompt.
     """
 
     recorded: Recorded
-    match_result: MatchResult
-    doubt: str | None = None
+    verdict: MatchResult
+    reason: str | None = None
 
 
 def uncertain_call_request(match: Match, position: str, name: str) -> AttentionRequest:
     """Return the request that asks a person whether an earlier attempt has already made a call."""
     recorded, outcome = match.recorded, match.recorded.completed
     default_reason = "its function, its object or an argument that is not data cannot be compared"
-    if match.match_result is MatchResult.CHANGED:
+    if match.verdict is MatchResult.CHANGED:
         default_reason = (
             "its function, its object, a context variable, or an argument's type or attributes have changed"
         )
@@ -306,13 +308,18 @@ def uncertain_call_request(match: Match, position: str, name: str) -> AttentionR
     operation = "Step" if recorded.kind == "step" else "Child run"
     prompt = (
         f"{operation} {name!r} at position {position} may be the call that an earlier attempt made at position "
-        f"{recorded.position}, but {match.doubt or default_reason}. It was not executed. Answer 'retry' to execute it, "
+        f"{recorded.position}, but {match.reason or default_reason}. "
+        "It was not executed. Answer 'retry' to execute it, "
         f'{accept_option}or {{"action": "skip", "value": ...}} to give its result instead.'
     )
     payload: dict[str, Any] = {"reason": "uncertain", "step": name, "key": position, "earlier": recorded.position}
     if outcome is not None:
         payload["accept"] = {"name": recorded.name, "digest": recorded.digest}
-        result = hide(preview(outcome.value)[0], mark_of(outcome.value)) if outcome.type == "step.completed" else None
-        if result is not None and len(encode(result)) <= SHOWN_CHARACTERS:
+        result = (
+            mask_declared_secrets(preview(outcome.value)[0], secrets_schema_of(outcome.value))
+            if outcome.type == "step.completed"
+            else None
+        )
+        if result is not None and len(encode(result)) <= MAX_SHOWN_CHARACTERS:
             payload["result"] = result
     return AttentionRequest(prompt, payload)

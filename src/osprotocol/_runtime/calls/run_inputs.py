@@ -15,10 +15,10 @@ from osprotocol._runtime.calls.arguments import arguments_digest
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import ARGUMENTS_LENGTH, Fingerprint, IdentityDigests, format_fingerprint
-from osprotocol._values.identity.content import Content, as_json
-from osprotocol._values.identity.sets import Reordered
+from osprotocol._values.identity.content import ContentReader, canonical_json
+from osprotocol._values.identity.sets import ReorderedJson
 from osprotocol._values.json import digest
-from osprotocol._values.serialization.provenance import comparable
+from osprotocol._values.serialization.provenance import digest_form
 from osprotocol._values.type_metadata import without_metadata
 from osprotocol.errors import InvalidValueError
 from osprotocol.workflow import Workflow
@@ -38,11 +38,13 @@ def child_digest(workflow: Workflow[..., Any], data: bytes, start_key: str | Non
     idempotency key of a `ctx.start`, and None for a `ctx.run`.
     """
     if workflow.parameters.has_sets:
-        content = Content()  # The JSON of a set may have another order in each process, so digest the loaded values.
+        content = (
+            ContentReader()
+        )  # The JSON of a set may have another order in each process, so digest the loaded values.
         arguments = arguments_digest((content.read(workflow.parameters.load(data)),), {})
         kinds = arguments_digest((sorted(map(repr, content.types)),), {})
     else:
-        metadata = comparable(data)[len(without_metadata(data)) :]
+        metadata = digest_form(data)[len(without_metadata(data)) :]
         arguments = old_child_digest(data)
         kinds = digest(metadata)[:ARGUMENTS_LENGTH] if metadata else ""
     return format_fingerprint(Fingerprint(arguments, identity=IdentityDigests(kinds), start_key=start_key))
@@ -63,8 +65,8 @@ def is_same_input(recorded: Recorded, stored: StoredInput | None, workflow: Work
         data: the input that the code passes.
     """
     # Releases up to 0.3.0 did not sort the sets in an input, so try that form first.
-    if isinstance(data, Reordered):
-        unsorted = data.former
+    if isinstance(data, ReorderedJson):
+        unsorted = data.unsorted_json
         digests = (
             child_digest(workflow, unsorted),
             old_child_digest(unsorted),
@@ -74,8 +76,8 @@ def is_same_input(recorded: Recorded, stored: StoredInput | None, workflow: Work
         if recorded_digest in digests or is_same_input(recorded, stored, workflow, unsorted):
             return True
     with suppress(InvalidValueError):
-        portable_content = _by_cells(workflow.parameters.load(data))
-        if stored and portable_content and portable_content == _by_cells(workflow.parameters.load(*stored)):
+        portable_content = _portable_content(workflow.parameters.load(data))
+        if stored and portable_content and portable_content == _portable_content(workflow.parameters.load(*stored)):
             return True
         # Release 0.1 stored no type metadata, so only the JSON of its inputs can be compared.
         exactly = not recorded.has_old_digest
@@ -83,11 +85,11 @@ def is_same_input(recorded: Recorded, stored: StoredInput | None, workflow: Work
     return False
 
 
-def _by_cells(arguments: Any) -> tuple[bytes, list[str]] | None:
+def _portable_content(arguments: Any) -> tuple[bytes, list[str]] | None:
     """Return an input's content and types in a form that does not depend on the versions of libraries.
 
     Returns None unless the input has a value that needs this, such as a data frame.
     """
-    content = Content(is_portable=True)
-    text = as_json(content.read(arguments))
+    content = ContentReader(is_portable=True)
+    text = canonical_json(content.read(arguments))
     return (text, sorted(map(repr, content.types))) if content.has_legacy_digest else None

@@ -21,22 +21,22 @@ from pydantic import BaseModel
 
 from osprotocol._foundation.packages import is_infrastructure, is_installed, package_of
 from osprotocol._introspection.closures import all_cells_of, cells_of, is_set
-from osprotocol._introspection.user_code import is_users
-from osprotocol._values.inspection.columns import address
+from osprotocol._introspection.user_code import is_user_code
+from osprotocol._values.inspection.columns import object_id
 from osprotocol._values.inspection.kinds import SCALARS, attributes_of, is_native, kind_of, parts_of
 from osprotocol.workflow import Workflow
 
-_DEPTH = 16
+_MAX_CLOSURE_DEPTH = 16
 """How many levels of closures inside closures are searched for variables."""
-_MEMBERS = 200
+_MAX_MEMBERS = 200
 """The items or attributes of a variable get names only if it has at most this many."""
-_REACHABLE = 200_000
+_MAX_REACHABLE = 200_000
 """The search for reachable objects goes no deeper once it has found this many."""
-_WITHOUT_MEMBERS = SCALARS | {FunctionType, ModuleType, type, type(BaseModel), Workflow}
+_CLASSES_WITHOUT_MEMBERS = SCALARS | {FunctionType, ModuleType, type, type(BaseModel), Workflow}
 """The classes of most of a module's variables. Their members never get names, so they are skipped for speed."""
 
 
-class Scope:
+class ModuleScope:
     """The variables of a workflow's module, and those that its function closes over.
 
     The modules and closures of the functions in that closure count too, such as a function that a decorator wraps. A
@@ -47,8 +47,8 @@ class Scope:
         package: the top-level package of the workflow, which never counts as a library.
         parts_read: how many parts of objects `CapturedState` has read in this pass. Above a limit, each call reads
             fewer.
-        has_new_marks: whether release 0.2.0 would identify a task in a `ctx.host` of this pass differently. If so, its
-            workers must not replay the records of such tasks.
+        has_incompatible_lineage: whether release 0.2.0 would identify a task in a `ctx.host` of this pass differently.
+            If so, its workers must not replay the records of such tasks.
         _globals: the namespaces of the modules.
         _cells: the closure variables as (name, cell), by the id of the cell.
     """
@@ -57,18 +57,18 @@ class Scope:
         self._globals: list[dict[str, Any]] = []
         self._cells: dict[int, tuple[str, CellType]] = {}
         self.parts_read = 0.0
-        self.has_new_marks = False
+        self.has_incompatible_lineage = False
         self.package = str(getattr(function, "__module__", "")).partition(".")[0]
-        self._add(function, "")
+        self._add_variables_of(function, "")
 
-    def _add(self, function: Any, prefix: str) -> None:
+    def _add_variables_of(self, function: Any, prefix: str) -> None:
         """Add the module and the closure variables of a function, and those of the functions in that closure.
 
         `prefix` is the dotted path of variables that leads to the function, such as ``handler.``.
         """
-        if type(function) is not FunctionType or prefix.count(".") > _DEPTH:
+        if type(function) is not FunctionType or prefix.count(".") > _MAX_CLOSURE_DEPTH:
             return
-        if is_users(function.__code__.co_filename) and all(
+        if is_user_code(function.__code__.co_filename) and all(
             namespace is not function.__globals__ for namespace in self._globals
         ):
             self._globals.append(function.__globals__)
@@ -76,11 +76,11 @@ class Scope:
         self._cells |= cells
         for name, cell in cells.values():
             value = cell.cell_contents
-            self._add(value.function if issubclass(type(value), Workflow) else value, f"{name}.")
+            self._add_variables_of(value.function if issubclass(type(value), Workflow) else value, f"{name}.")
 
-    def note_new_marks(self, is_incompatible: bool) -> None:
-        """Set `has_new_marks` if the argument is true. The flag is never cleared."""
-        self.has_new_marks |= is_incompatible
+    def note_incompatible_lineage(self, is_incompatible: bool) -> None:
+        """Set `has_incompatible_lineage` if the argument is true. The flag is never cleared."""
+        self.has_incompatible_lineage |= is_incompatible
 
     def has_cell(self, cell: CellType) -> bool:
         """Return whether a closure variable belongs to this scope, and so exists outside the run."""
@@ -92,13 +92,13 @@ class Scope:
         A name is that of a variable, such as ``mailer``, or of a direct attribute or item, such as ``clients.eu``. With
         `is_library`, the attributes of an object do not count if that function is true for the module of its class.
         """
-        for name, module in self._names.get(address(value), ()):
+        for name, module in self._names_by_address.get(object_id(value), ()):
             if not (module and is_library and is_library(module)):
                 return name
         return None
 
     @cached_property
-    def _names(self) -> dict[int, list[tuple[str, str]]]:
+    def _names_by_address(self) -> dict[int, list[tuple[str, str]]]:
         """The names of each object by its address, as (name, module).
 
         The module is that of the holder's class if the object is an attribute of a live object, and otherwise empty.
@@ -110,15 +110,15 @@ class Scope:
         # The list keeps the values alive, so that no other object can get one of their addresses.
         self._named = [(name, "", value) for name, value in variables]
         for name, holder in variables:
-            if type(holder) not in _WITHOUT_MEMBERS:
+            if type(holder) not in _CLASSES_WITHOUT_MEMBERS:
                 module = type(holder).__module__ if kind_of(holder) == "object" else ""
                 self._named += [(f"{name}.{key}", module, member) for key, member in self._members(holder)]
         names_by_address: dict[int, list[tuple[str, str]]] = {}
         for name, module, value in self._named:
             # A decorated function is also known by the name of its wrapper.
             if type(value) is FunctionType and (wrapped := value.__dict__.get("__wrapped__")) is not None:
-                names_by_address.setdefault(address(wrapped), []).append((name, module))
-            names_by_address.setdefault(address(value), []).append((name, module))
+                names_by_address.setdefault(object_id(wrapped), []).append((name, module))
+            names_by_address.setdefault(object_id(value), []).append((name, module))
         return names_by_address
 
     def _members(self, value: Any) -> list[tuple[Any, Any]]:
@@ -126,9 +126,9 @@ class Scope:
         kind = kind_of(value)
         if kind == "record" or (kind == "object" and not self.is_infrastructure(type(value).__module__)):
             value = attributes_of(value)
-        elif type(value) in (list, tuple) and len(value) <= _MEMBERS:
+        elif type(value) in (list, tuple) and len(value) <= _MAX_MEMBERS:
             value = dict(enumerate(value))
-        if type(value) is not dict or len(value) > _MEMBERS:
+        if type(value) is not dict or len(value) > _MAX_MEMBERS:
             return []
         return [(key, member) for key, member in tuple(value.items()) if type(key) in (str, int)]
 
@@ -142,15 +142,15 @@ class Scope:
         reachable: dict[int, Any] = {id(namespace): namespace for namespace in self._globals}
         level = [value for namespace in self._globals for value in _values_of(namespace)]
         level += [cell for _, cell in self._cells.values()]
-        while level and len(reachable) < _REACHABLE:
+        while level and len(reachable) < _MAX_REACHABLE:
             unvisited = {id(value): value for value in level if id(value) not in reachable}
             reachable |= unvisited
-            level = [part for holder in unvisited.values() for part in self._inside(holder)]
+            level = [part for holder in unvisited.values() for part in self._referents_of(holder)]
         # The search does not enter installed modules, but such a module may be the user's. So add its variables.
         modules = [value for value in reachable.values() if type(value) is ModuleType]
         return reachable | {id(value): value for module in modules for value in tuple(vars(module).values())}
 
-    def _inside(self, value: Any) -> Any:
+    def _referents_of(self, value: Any) -> Any:
         """Return the objects that the search continues with from a value.
 
         It does not enter libraries' modules and classes, iterators, or the objects of osprotocol and asyncio.

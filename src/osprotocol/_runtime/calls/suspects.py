@@ -19,39 +19,41 @@ from osprotocol._runtime.calls.by_name import with_equal_scalars
 from osprotocol._runtime.calls.describe import Caller, OperationCall
 from osprotocol._runtime.calls.identity import MatchResult
 from osprotocol._runtime.calls.mismatch import (
-    NEW_ID,
+    NEW_ID_ADVICE,
     Match,
 )
 from osprotocol._runtime.replay.records import Recorded
 
-_SHIFTED = "its arguments may differ only because ctx.uuid(), ctx.random() or ctx.now() give other values in this retry"
+_SHIFTED_VALUES_REASON = (
+    "its arguments may differ only because ctx.uuid(), ctx.random() or ctx.now() give other values in this retry"
+)
 # How many characters at the start and at the end of the run's id are searched for in a call's data.
-_ID_START, _ID_END = 8, 6
-_MOST_INPUTS = 20
+_ID_START_CHARACTERS, _ID_END_CHARACTERS = 8, 6
+_MAX_INPUTS = 20
 """How many stored inputs a call is compared with at most. The oldest are enough, because calls mostly come in the order
 of their records."""
 
 
-def suspects(caller: Caller, position: str, call: OperationCall) -> list[Match]:
+def find_suspects(caller: Caller, position: str, call: OperationCall) -> list[Match]:
     """Return an uncertain match for each record that a call may repeat; an empty list if the call is new."""
-    for find, reason in _AFTER_AN_EDIT:
+    for find, reason in _EDIT_RULES:
         if (record := find(caller, position, call)) is not None:
             return [Match(record, MatchResult.CHANGED, reason)]
     if caller.has_read_new_id and any(map(call.mentions, _pieces_of_id(caller))):
-        return _in_doubt(_with_earlier_id(caller, call), f"it has the id of this run: {NEW_ID}")
-    return _in_doubt(_with_shifted_generated_values(caller, call), _SHIFTED)
+        return _uncertain_matches(_with_earlier_id(caller, call), f"it has the id of this run: {NEW_ID_ADVICE}")
+    return _uncertain_matches(_with_shifted_generated_values(caller, call), _SHIFTED_VALUES_REASON)
 
 
-def _in_doubt(records: Iterable[Recorded], reason: str) -> list[Match]:
+def _uncertain_matches(records: Iterable[Recorded], reason: str) -> list[Match]:
     return [Match(record, MatchResult.CHANGED, reason) for record in records]
 
 
-def _namesakes(caller: Caller, call: OperationCall) -> Iterable[Recorded]:
+def _with_same_name(caller: Caller, call: OperationCall) -> Iterable[Recorded]:
     """Return the reusable records of the same step or workflow that may have had an effect."""
     return (record for record in caller.history.reusable.with_name(call.kind, call.name) if record.may_have_effect)
 
 
-def _namesakes_at(caller: Caller, position: str, call: OperationCall) -> list[Recorded]:
+def _with_same_name_at(caller: Caller, position: str, call: OperationCall) -> list[Recorded]:
     """Return the reusable records of the same name that had this position, and may have had an effect."""
     at_position = caller.history.reusable.at(position)
     return [record for record in at_position if record.name == call.name and record.may_have_effect]
@@ -73,7 +75,7 @@ def _with_ignored_changes(caller: Caller, position: str, call: OperationCall) ->
         return None
     ignored = step.options.ignore_changes
     compared = {name: value for name, value in call.by_name().items() if not step.parameters.covers(ignored, name)}
-    at_position = _namesakes_at(caller, position, call)
+    at_position = _with_same_name_at(caller, position, call)
     elsewhere = with_equal_scalars(compared, caller.history.reusable.with_name(call.kind, call.name))
     for record in chain(at_position, elsewhere):
         if record.may_have_effect and call.ignores_changes(record):
@@ -85,7 +87,7 @@ def _with_ignored_changes(caller: Caller, position: str, call: OperationCall) ->
 
 def _with_other_defaults(caller: Caller, position: str, call: OperationCall) -> Recorded | None:
     """Return a run that other code has started, and whose input differs only in defaults or removed parameters."""
-    for record in (*_namesakes_at(caller, position, call), *runs_of_other_code(caller, call)):
+    for record in (*_with_same_name_at(caller, position, call), *runs_of_other_code(caller, call)):
         if not caller.has_written(record) and call.differs_by_defaults(record):
             return record
     return None
@@ -96,12 +98,12 @@ def runs_of_other_code(caller: Caller, call: OperationCall) -> list[Recorded]:
 
     They cannot be looked up by digest, because a new default changes the digests of all inputs.
     """
-    oldest = islice(caller.history.reusable.with_name(call.kind, call.name), _MOST_INPUTS)
+    oldest = islice(caller.history.reusable.with_name(call.kind, call.name), _MAX_INPUTS)
     started = (record for record in oldest if record.run_id and record.may_have_effect)
     return [record for record in started if not caller.has_written(record)]
 
 
-_AFTER_AN_EDIT = (
+_EDIT_RULES = (
     (_interrupted_under_other_code, "that was interrupted, and had other arguments"),
     (_with_ignored_changes, "it may differ only in what its ignore_changes names"),
     (_with_other_defaults, "a default has changed, or a parameter was removed"),
@@ -113,12 +115,12 @@ _AFTER_AN_EDIT = (
 
 def _pieces_of_id(caller: Caller) -> tuple[str, str]:
     """Return the start and the end of the run's id, since the code may have shortened it."""
-    return caller.run_id[:_ID_START], caller.run_id[-_ID_END:]
+    return caller.run_id[:_ID_START_CHARACTERS], caller.run_id[-_ID_END_CHARACTERS:]
 
 
 def _with_earlier_id(caller: Caller, call: OperationCall) -> Iterable[Recorded]:
     """Return the records that may differ from a call only because they had the earlier run's id."""
-    records = _namesakes(caller, call)
+    records = _with_same_name(caller, call)
     if caller.generated_values is not None and caller.generated_values.are_uncertain:
         return records  # Other generated values may explain the remaining differences.
     pieces = _pieces_of_id(caller)
@@ -135,4 +137,4 @@ def _with_shifted_generated_values(caller: Caller, call: OperationCall) -> Itera
     """Return the records whose code may have seen other generated values than the current task has."""
     if caller.generated_values is None or not caller.generated_values.are_uncertain:
         return ()
-    return filter(caller.generated_values.may_have_shifted, _namesakes(caller, call))
+    return filter(caller.generated_values.may_have_shifted, _with_same_name(caller, call))

@@ -14,21 +14,21 @@ from contextlib import suppress
 from typing import Any
 
 from osprotocol._definition.call_parameters import POSITIONAL
-from osprotocol._runtime.calls.by_name import digests_of, names_with
+from osprotocol._runtime.calls.by_name import argument_digests, names_with_digests
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.stored.fingerprints import Passing
+from osprotocol._runtime.stored.fingerprints import PassedArgument
 from osprotocol._values.json import decode, encode
-from osprotocol._values.serialization.provenance import KEYS, Layout, provenance_of
+from osprotocol._values.serialization.provenance import KEYS_LABEL, Layout, provenance_of
 from osprotocol.errors import InvalidValueError
 from osprotocol.workflow import Workflow
 
 
-def input_names(data: bytes) -> dict[str, Passing]:
+def input_names(data: bytes) -> dict[str, PassedArgument]:
     """Return the names of a task's arguments, each with its digest, for the caller's record.
 
     The record needs its own digests, because the task's run may be deleted before its caller ends.
     """
-    return names_with(_digests(data))
+    return names_with_digests(_input_digests(data))
 
 
 def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, stored: str | None) -> set[str] | None:
@@ -43,7 +43,7 @@ def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, st
         recorded: the record of the earlier call.
         stored: the input of the run that the earlier call started; None if that run was deleted.
     """
-    current_digests, stored_arguments, current_arguments = _digests(data), decode(stored or "null"), decode(data)
+    current_digests, stored_arguments, current_arguments = _input_digests(data), decode(stored or "null"), decode(data)
     recorded_digests = _recorded_digests(recorded, stored_arguments)
     if recorded_digests is None:
         return None
@@ -53,7 +53,7 @@ def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, st
         if current_digests.get(name) != recorded_digests.get(name)
     }
     # Two members of a union may have the same JSON, so an equal digest does not rule out another class.
-    stored_layouts, current_layouts = _members(stored or ""), _members(data)
+    stored_layouts, current_layouts = _union_layouts(stored or ""), _union_layouts(data)
     with_other_class = {
         name
         for name in (stored_layouts.keys() & current_layouts.keys()) - changed
@@ -62,7 +62,7 @@ def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, st
     # An argument is unchanged after all if its stored value, or its absence, loads as the current value.
     for name in changed & current_arguments.keys():
         can_rebuild = name not in recorded_digests or (isinstance(stored_arguments, dict) and name in stored_arguments)
-        if can_rebuild and _is_same_with(
+        if can_rebuild and _is_unchanged_with(
             task, data, name, {name: stored_arguments[name]} if name in recorded_digests else {}
         ):
             changed.remove(name)
@@ -73,17 +73,17 @@ def _recorded_digests(recorded: Recorded, stored: Any) -> dict[str, str] | None:
     """Return each argument's digest from the record, or else from its run's `stored` input; None if neither has it."""
     if recorded.details.names is not None:
         return {name: passing.digest for name, passing in recorded.details.names.items()}
-    return _digests(encode(stored)) if isinstance(stored, dict) else None
+    return _input_digests(encode(stored)) if isinstance(stored, dict) else None
 
 
-def _members(data: str | bytes) -> dict[str, Layout]:
+def _union_layouts(data: str | bytes) -> dict[str, Layout]:
     """Return which classes each argument contains, for the arguments with a union that JSON alone leaves ambiguous."""
     provenance = provenance_of(data)
-    layouts = provenance.layout.get(KEYS, {})
+    layouts = provenance.layout.get(KEYS_LABEL, {})
     return {
         name: layout
         for name, layout in layouts.items()
-        if any(repr(rival) in repr(layout) for rival in provenance.rivals)
+        if any(repr(rival) in repr(layout) for rival in provenance.competing_classes)
     }
 
 
@@ -94,10 +94,10 @@ def differs_by_defaults(workflow: Workflow[..., Any], data: bytes, recorded: Rec
     `changed_inputs`.
     """
     changed = changed_inputs(workflow, data, recorded, stored) or ()
-    return bool(changed) and all(_is_same_with(workflow, data, name, {}) for name in changed)
+    return bool(changed) and all(_is_unchanged_with(workflow, data, name, {}) for name in changed)
 
 
-def _is_same_with(workflow: Workflow[..., Any], data: bytes, name: str, replacement: dict[str, Any]) -> bool:
+def _is_unchanged_with(workflow: Workflow[..., Any], data: bytes, name: str, replacement: dict[str, Any]) -> bool:
     """Return whether the argument `name` keeps its value if its field is replaced and the input is loaded again.
 
     `replacement` is ``{name: value}``, or empty to leave the field out, so that the parameter takes its default.
@@ -105,17 +105,17 @@ def _is_same_with(workflow: Workflow[..., Any], data: bytes, name: str, replacem
     fields = {other: value for other, value in decode(data).items() if other != name} | replacement
     with suppress(InvalidValueError):
         reloaded = workflow.parameters.dump(*workflow.parameters.load(encode(fields)), lambda what, losses: None)
-        return _digests(reloaded).get(name) == _digests(data).get(name)
+        return _input_digests(reloaded).get(name) == _input_digests(data).get(name)
     return False
 
 
-def without_spelling(data: str | bytes) -> bytes:
+def without_positional_count(data: str | bytes) -> bytes:
     """Return an input without the field that says how many arguments were passed by position."""
     text = data.encode() if isinstance(data, str) else data
     # That field comes last. The text is edited in place, because decoding it would drop the type metadata.
     return re.sub(rb',"%s":\d+(?=}\s*$)' % POSITIONAL.encode(), b"", text)
 
 
-def _digests(data: str | bytes) -> dict[str, str]:
+def _input_digests(data: str | bytes) -> dict[str, str]:
     """Return the digest of each argument in an input, by name."""
-    return digests_of({name: value for name, value in decode(data).items() if name != POSITIONAL})
+    return argument_digests({name: value for name, value in decode(data).items() if name != POSITIONAL})

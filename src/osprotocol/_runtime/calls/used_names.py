@@ -16,24 +16,26 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from osprotocol._introspection.references import Classifier, referenced_names
-from osprotocol._runtime.calls.scope import Scope
+from osprotocol._runtime.calls.scope import ModuleScope
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
 from osprotocol.workflow import Workflow
 
-_uses_patches: WeakKeyDictionary[Workflow[..., Any], bool] = WeakKeyDictionary()
+_uses_patches_by_workflow: WeakKeyDictionary[Workflow[..., Any], bool] = WeakKeyDictionary()
 """The cached answers of `uses_patches`."""
 
 
-def names_used(function: Callable[..., Any], scope: Scope, skipped: str) -> set[str]:
+def names_used(function: Callable[..., Any], scope: ModuleScope, skipped: str) -> set[str]:
     """Return the names that a function and its helpers use, except inside steps and the function named `skipped`."""
     return referenced_names(function, Classifier(Workflow, scope.is_library, _attributes_unless_data), skipped)
 
 
 def uses_patches(workflow: Workflow[..., Any]) -> bool:
     """Return whether a workflow's code seems to call `ctx.patched`. Any use of the name ``patched`` counts."""
-    if workflow not in _uses_patches:
-        _uses_patches[workflow] = "patched" in names_used(workflow.function, Scope(workflow.function), "")
-    return _uses_patches[workflow]
+    if workflow not in _uses_patches_by_workflow:
+        _uses_patches_by_workflow[workflow] = "patched" in names_used(
+            workflow.function, ModuleScope(workflow.function), ""
+        )
+    return _uses_patches_by_workflow[workflow]
 
 
 def _attributes_unless_data(value: object) -> Mapping[str, Any] | None:

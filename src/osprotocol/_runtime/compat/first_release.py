@@ -68,7 +68,7 @@ def _untyped() -> Any:
     """Stand in for a partial's function, whose annotations the first release did not read."""
 
 
-def recorded_child(state: RunState, recorded: Recorded, input_json: bytes) -> bool:
+def is_child_record(state: RunState, recorded: Recorded, input_json: bytes) -> bool:
     """Return whether the first release wrote this record for a child run whose input has the JSON `input_json`."""
     return state.is_from_first_release and recorded.digest == child_digest(without_metadata(input_json))
 
@@ -86,7 +86,7 @@ def child_digest(named_input: bytes) -> str:
 # ------------------------------------------------------------------- outcomes
 
 
-def recorded_failure(failure: dict[str, Any]) -> bool:
+def is_failure_record(failure: dict[str, Any]) -> bool:
     """Return whether the first release recorded a step's failure. Later releases always store one of these fields."""
     return "traceback" not in failure and "attributes" not in failure
 
@@ -104,7 +104,7 @@ def declared_error(declared: tuple[type[Exception], ...], failure: dict[str, Any
         return None
 
 
-def restore_text(error: StepFailedError | ChildFailedError | InputExpiredError | ApprovalRejectedError) -> None:
+def restore_error_text(error: StepFailedError | ChildFailedError | InputExpiredError | ApprovalRejectedError) -> None:
     """Give an error the message that it had in the first release, which was one line and never truncated."""
     run_id = error.run_id
     match error:

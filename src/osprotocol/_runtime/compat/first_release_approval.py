@@ -11,7 +11,7 @@ from typing import Any
 
 from pydantic import Field
 
-from osprotocol._runtime.compat.first_release import restore_text
+from osprotocol._runtime.compat.first_release import restore_error_text
 from osprotocol.errors import ApprovalRejectedError
 from osprotocol.protocol import request
 
@@ -41,7 +41,7 @@ class Approval(request.Approval[Any]):
         try:
             super().require()
         except ApprovalRejectedError as error:
-            restore_text(error)
+            restore_error_text(error)
             raise
         return self
 

@@ -19,11 +19,11 @@ from typing import Any
 from pydantic import BaseModel
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
-from osprotocol._values.identity.bulk_content import WholeContent
-from osprotocol._values.identity.content import NEWER_FIELDS, Content, Path
+from osprotocol._values.identity.bulk_content import BulkContentReader
+from osprotocol._values.identity.content import NEWER_FIELDS, ContentReader, Path
 from osprotocol._values.inspection.kinds import SCALARS
 
-_DEPTH = 128
+_MAX_DEPTH = 128
 """The nesting depth beyond which a value is replaced by an ellipsis."""
 _ADDED_FIELDS = {
     "Approval": "value",
@@ -42,24 +42,26 @@ _RECORDED_MODULES = {
 def arguments_digest(args: tuple[Any, ...], kwargs: dict[str, Any], *, first: bool = False) -> str:
     """Return the digest of a call's arguments as late 0.1 computed it or, with `first`, as the first release did."""
     if not kwargs and len(args) == 1:
-        encoded = _canonical(args[0], first)
+        encoded = _canonical_json(args[0], first)
     elif not kwargs and SCALARS.issuperset(map(type, args)):
         is_ascii = all(arg.isascii() for arg in args if type(arg) is str)
-        encoded = b"*" + (to_json(args) if is_ascii else _canonical(args, first))
+        encoded = b"*" + (to_json(args) if is_ascii else _canonical_json(args, first))
     else:
-        encoded = _canonical([args, kwargs], first)
+        encoded = _canonical_json([args, kwargs], first)
     return hashlib.sha256(encoded).hexdigest()[:16]
 
 
-def _canonical(value: Any, first: bool) -> bytes:
+def _canonical_json(value: Any, first: bool) -> bytes:
     """Return the JSON that was hashed for a value: compact, with sorted keys."""
     if type(value) is int or (type(value) is str and value.isascii()):
         return to_json(value)
-    text = json.dumps(plain(value, first), sort_keys=True, separators=(",", ":"), ensure_ascii=False, default=str)
+    text = json.dumps(
+        to_old_json_data(value, first), sort_keys=True, separators=(",", ":"), ensure_ascii=False, default=str
+    )
     return text.encode("utf-8", "surrogatepass")
 
 
-def plain(value: Any, first: bool = False, hidden: list[Any] | None = None, depth: int = 0) -> Any:
+def to_old_json_data(value: Any, first: bool = False, hidden: list[Any] | None = None, depth: int = 0) -> Any:
     """Return a value as the JSON data that an earlier release digested.
 
     Those releases read iterators to their end. Here iterators are left unread, so their digests never match.
@@ -73,9 +75,9 @@ def plain(value: Any, first: bool = False, hidden: list[Any] | None = None, dept
     cls = type(value)
     if cls in SCALARS:
         return value
-    if depth > _DEPTH:
+    if depth > _MAX_DEPTH:
         return "…"
-    convert = partial(plain, first=first, hidden=hidden, depth=depth + 1)
+    convert = partial(to_old_json_data, first=first, hidden=hidden, depth=depth + 1)
     if isinstance(value, set | frozenset):
         return sorted(map(convert, value), key=lambda item: json.dumps(item, sort_keys=True))
     if isinstance(value, dict):
@@ -97,7 +99,7 @@ def plain(value: Any, first: bool = False, hidden: list[Any] | None = None, dept
 
 def _has_iterator(value: Any) -> bool:
     """Return whether a value is or contains an iterator, which serializing it would consume."""
-    content = Content(for_people=True)
+    content = ContentReader(for_people=True)
     content.read(value)
     return any(isinstance(part, Iterator) for _, part in content.live)
 
@@ -118,7 +120,7 @@ def _field_names(cls: type, first: bool) -> list[str]:
     return [name for name in names if name not in (*added_in_late_0_1, *added_later)]
 
 
-class Pandas2Content(WholeContent):
+class Pandas2Content(BulkContentReader):
     """Reads data frames for a digest as release 0.2.0 did under pandas 2, which stored strings and times differently.
 
     A record does not say which variant applied, so the caller tries each combination of the arguments.
@@ -128,16 +130,16 @@ class Pandas2Content(WholeContent):
         in_ns: whether times and durations are converted to nanoseconds.
     """
 
-    __slots__ = ("_gap", "_in_ns")
+    __slots__ = ("_in_ns", "_missing_value")
 
     def __init__(self, missing_value: float | None, in_ns: bool) -> None:
         super().__init__()
-        self._gap, self._in_ns = missing_value, in_ns
+        self._missing_value, self._in_ns = missing_value, in_ns
 
     def read(self, value: Any, path: Path = None) -> Any:
         name = type(value).__name__
         if "StringArray" in name and hasattr(value, "dtype"):
-            value = value.to_numpy(object, na_value=self._gap)
+            value = value.to_numpy(object, na_value=self._missing_value)
         elif self._in_ns and name == "ndarray" and value.dtype.kind in "mM":
             with suppress(OverflowError):  # pandas 2 had no times outside this range.
                 value = value.astype(f"{value.dtype.kind}8[ns]")

@@ -8,7 +8,7 @@ code runs in a `ctx.host`.
 from __future__ import annotations
 
 from osprotocol._lifecycle.formats import FIRST_FORMAT
-from osprotocol._lifecycle.positions import after, groups_around, host_of, parts
+from osprotocol._lifecycle.positions import groups_around, host_of, next_position, numbers_of
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded
@@ -28,7 +28,7 @@ def counts_generated_values(history: History, state: RunState) -> bool:
     return not (history.has_old_claim or has_old_source)
 
 
-def has_room_for_generated_values(history: History) -> bool:
+def may_have_generated_values(history: History) -> bool:
     """Return whether the code may have generated values after the failure that a retry has set aside.
 
     Such a value takes a position, and so leaves a gap between the other records. For example, if step ``2`` failed and
@@ -37,19 +37,19 @@ def has_room_for_generated_values(history: History) -> bool:
     """
     records = (*history.reusable, *history.undone, *history.displaced.values())
     positions = {record.position for record in records if record.kind != "value"}
-    failure = min(positions, key=parts, default="")
+    failure = min(positions, key=numbers_of, default="")
     if failure not in history.displaced or any(record.position == failure for record in history.reusable):
         return True  # What failed was not a step, so its position is unknown.
     taken = {level for position in positions for level in (position, *groups_around(position))}
     # A position shows no gap if it is the failure, encloses it, directly follows a taken position, or is the first of
     # its branch. Hosted positions have no order, so they prove nothing.
-    unexplained = taken - {failure, *groups_around(failure), *map(after, taken)}
+    unexplained = taken - {failure, *groups_around(failure), *map(next_position, taken)}
     return any(map(host_of, positions)) or any(
         not unexplained_position.endswith(".1") for unexplained_position in unexplained
     )
 
 
-def is_answer_passed(history: History, request: Recorded) -> bool:
+def was_answer_skipped(history: History, request: Recorded) -> bool:
     """Return whether hosted code, under a release up to 0.2.0, skipped the answer to a request and began another wait.
 
     The replay must then not insist that the code calls that request again.

@@ -3,7 +3,7 @@
 The *rules* of an approval are a tuple of its options, such as its timeout and approvers, and their digest is part of
 the request's fingerprint. If the user passes names as a set, this release sorts them. The earlier releases took the
 set's iteration order, which can differ between processes. To recognize their records, the caller tries each order that
-`orders_of` yields.
+`rule_orderings` yields.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from osprotocol._values.json import decode
 from osprotocol.protocol.approval import ApprovalConfig
 
 
-def orders_of(
+def rule_orderings(
     rules: tuple[Any, ...], config: ApprovalConfig | None, opened: Event | None, query_rows: Callable[..., list[Any]]
 ) -> Iterator[tuple[Any, ...]]:
     """Yield the rules in each order that a recorded digest may have used.
@@ -34,14 +34,14 @@ def orders_of(
     yield rules
     if config is None or not config._order_by_set:
         return
-    yield _arranged(rules, config._order_by_set)
+    yield _reordered(rules, config._order_by_set)
     request_rows = query_rows("request_by_id", (decode(opened.value)["requestId"],)) if opened else ()
     for stored_request in map(RequestState._make, request_rows):
         lists = {"approvers": decode(stored_request.approvers), "channels": decode(stored_request.channels)}
-        yield _arranged(rules, lists | parse_rules(stored_request.rules)._asdict())
+        yield _reordered(rules, lists | parse_rules(stored_request.rules)._asdict())
 
 
-def _arranged(rules: tuple[Any, ...], order_by_name: Mapping[str, Sequence[Any]]) -> tuple[Any, ...]:
+def _reordered(rules: tuple[Any, ...], order_by_name: Mapping[str, Sequence[Any]]) -> tuple[Any, ...]:
     """Return the rules with each list of names put in the order that `order_by_name` has for its option.
 
     The tuple does not say which option a list is, so a list is reordered only if the option's order has all its

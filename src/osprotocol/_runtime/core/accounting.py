@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
 from osprotocol._lifecycle.formats import FIRST_FORMAT
-from osprotocol._lifecycle.positions import after, furthest, group_of, groups_around, is_past
+from osprotocol._lifecycle.positions import group_of, groups_around, is_past, last_operation_by_branch, next_position
 from osprotocol._lifecycle.saga_records import COMPLETED, SAGA, STARTED, UNDO_REGISTERED
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import Caller
-from osprotocol._runtime.compat.old_journals import is_answer_passed
+from osprotocol._runtime.compat.old_journals import was_answer_skipped
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.pending_work import PendingWork
@@ -27,7 +27,7 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.markers import UnreadAnswer
 
-_CALLS_OF_SAGAS = (STARTED, UNDO_REGISTERED, COMPLETED)
+_SAGA_RECORD_TYPES = (STARTED, UNDO_REGISTERED, COMPLETED)
 """The records of a `ctx.saga` that the code always has to claim: the block's start, each undo, and the block's end."""
 
 
@@ -63,7 +63,7 @@ def open_records(caller: Caller) -> dict[str, Recorded]:
         open_by_position = _not_left_behind(caller.history, open_by_position)
     if caller.history.counts[STARTED]:
         open_by_position |= {
-            position: record for position, record in recorded.items() if record.last.type in _CALLS_OF_SAGAS
+            position: record for position, record in recorded.items() if record.last.type in _SAGA_RECORD_TYPES
         }
     return open_by_position
 
@@ -71,7 +71,7 @@ def open_records(caller: Caller) -> dict[str, Recorded]:
 def _may_take_other_path(caller: Caller, unfinished: Recorded) -> bool:
     """Return whether a failure or a stop interrupted an operation, and the code has not changed since."""
     history = caller.history
-    is_from_failed_attempt = unfinished.last.number <= history.retry_event
+    is_from_failed_attempt = unfinished.last.number <= history.retry_event_number
     if is_from_failed_attempt and unfinished.code == caller.workflow.code:
         return True
     return unfinished.position in history.interrupted and caller.has_written(unfinished)
@@ -81,10 +81,10 @@ def _not_left_behind(history: History, unfinished: dict[str, Recorded]) -> dict[
     """Return the unfinished records that no later pass has moved beyond or replaced, by position."""
     operations = {position for position, record in history.recorded.items() if record.kind not in ("value", SAGA)}
     groups = {group for position in operations for group in groups_around(position)}
-    reached = furthest(operations)
+    reached = last_operation_by_branch(operations)
     still_open = {}
     for position, record in unfinished.items():
-        is_passed = is_past(reached, after(position)) or is_answer_passed(history, record)
+        is_passed = is_past(reached, next_position(position)) or was_answer_skipped(history, record)
         # Changed code has recorded a group at this position, or a single operation in place of a group around it.
         is_replaced = position in groups or not operations.isdisjoint(groups_around(position))
         if not (is_passed or is_replaced):
@@ -127,12 +127,12 @@ def _is_passed(branches: Iterable[Branch], position: str) -> bool:
 
 def _levels_of(branch: Branch) -> Iterator[_Level]:
     """Yield the levels of a branch, outermost first."""
-    for outer in branch.outside:
+    for outer in branch.outer_levels:
         yield _Level(outer.prefix, outer.operations, is_inside_last=True)
     yield _Level(branch.prefix, branch.count, is_inside_last=branch.hosted is not None)
 
 
-def account_for_unread(journal: Journal, position: str, stop: Callable[[Difference], None]) -> None:
+def record_unread_answer(journal: Journal, position: str, stop: Callable[[Difference], None]) -> None:
     """Record that a branch was stopped before it received the answer to the request at a position.
 
     If an earlier pass did receive that answer and continued, changed code has given the race another winner. `stop` is
@@ -144,10 +144,10 @@ def account_for_unread(journal: Journal, position: str, stop: Callable[[Differen
     history, recorded = journal.history, journal.history.recorded.get(position)
     if journal.claim.is_over or history.markers.has(position, UnreadAnswer()):
         return
-    if recorded is None or not history.has_passed(after(position)):
+    if recorded is None or not history.has_passed(next_position(position)):
         journal.mark(position, UnreadAnswer())
     elif recorded.format > FIRST_FORMAT and recorded.code != journal.claim.workflow.code:
-        stop(not_claimed(recorded, "another branch ends before it gets the answer"))
+        stop(unclaimed_difference(recorded, "another branch ends before it gets the answer"))
         raise Unwind
 
 
@@ -156,7 +156,7 @@ def may_be_unread(history: History, request: Recorded) -> bool:
     return request.completed is None or history.markers.has(request.position, UnreadAnswer())
 
 
-def not_claimed(missing: Recorded, how: str) -> Difference:
+def unclaimed_difference(missing: Recorded, how: str) -> Difference:
     """Describe a record that the code has not claimed. `how` says what the code did instead, as in "it returned"."""
     text = f"At position {missing.position}, the journal has {missing.description}, but the code does not: {how}"
     return Difference(missing.position, missing.description, f"nothing: {how}", text, {})

@@ -26,15 +26,15 @@ from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.saga_records import STARTED
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.step_limits import LimitedCall, StepSlot
-from osprotocol._runtime.calls.compare import Difference, Matcher, accepted_edits, after_crash
+from osprotocol._runtime.calls.compare import Difference, Matcher, accepted_edits, difference_after_crash
 from osprotocol._runtime.calls.describe import Caller
-from osprotocol._runtime.core.accounting import is_stuck, not_claimed, open_records
-from osprotocol._runtime.core.attention import stop_for, untried_codes
+from osprotocol._runtime.core.accounting import is_stuck, open_records, unclaimed_difference
+from osprotocol._runtime.core.attention import stop_mismatched_run, untried_codes
 from osprotocol._runtime.core.branches import Branch, HostedCode, hosted_code
 from osprotocol._runtime.core.cancellation import Cancellation
 from osprotocol._runtime.core.claim import Claim, Owner
 from osprotocol._runtime.core.diagnostics import Diagnostics
-from osprotocol._runtime.core.driver import Stall, abandoned, drive
+from osprotocol._runtime.core.driver import LoopUsage, abandoned_coroutines, drive
 from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.host_ends import HostEnds
 from osprotocol._runtime.core.journal import Journal
@@ -49,8 +49,8 @@ from osprotocol._runtime.core.start_barrier import CancelShield, StartBarrier
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.history import History
-from osprotocol._runtime.replay.interruptions import EXCUSED, Crash
-from osprotocol._runtime.replay.records import Previous, Recorded
+from osprotocol._runtime.replay.interruptions import EXCUSED_CRASH_WARNING, Crash
+from osprotocol._runtime.replay.records import PreviousRun, Recorded
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.stored.events import CANCEL
 from osprotocol._runtime.stored.markers import Cleanup, OldCode
@@ -67,7 +67,7 @@ executing_attempt: ContextVar[Attempt | None] = ContextVar("osprotocol_attempt",
 """The attempt whose workflow code or step is running in the current context."""
 
 
-class Limits(Protocol):
+class SharedStepLimits(Protocol):
     """The concurrency and rate limits of steps, which all workers share; see `_engine/worker/step_limits.py`."""
 
     def ask(self, write_buffer: WriteBuffer, wanted: LimitedCall, on_answer: Callable[[bool], None]) -> StepSlot:
@@ -95,24 +95,24 @@ class Host(Owner, Protocol):
         stall: which branch is occupying the event loop.
         running: the steps that are executing in this worker.
         attempts: the worker's attempts, by the key of their run.
-        accepts: the worker is taking new runs. It is false once the worker stops.
+        accepts_runs: the worker is taking new runs. It is false once the worker stops.
         variables: the context variables with which the code of each attempt begins.
     """
 
     readers: ReaderPool
     ids: Ids
     liveness: Liveness
-    stall: Stall
+    stall: LoopUsage
     running: RunningSteps
     threads: StepThreads
     processes: StepProcesses
     attempts: dict[int, Attempt]
-    accepts: bool
+    accepts_runs: bool
     queues: frozenset[str] | None
     variables: contextvars.Context
 
     @property
-    def step_limits(self) -> Limits: ...
+    def step_limits(self) -> SharedStepLimits: ...
 
     def attempt_ended(self, attempt: Attempt, error: BaseException | None, result: Any) -> None:
         """Finish an attempt whose code returned or raised."""
@@ -123,7 +123,7 @@ class Host(Owner, Protocol):
     def end_halted(self, attempt: Attempt) -> None:
         """End an attempt that is out of time, after the undos of its sagas have run."""
 
-    def diagnose(self, attempt: Attempt, difference: Difference) -> None:
+    def start_replay_check(self, attempt: Attempt, difference: Difference) -> None:
         """Run replay checks for an attempt that has a mismatch, and then release or stop its run."""
 
     def judge_cancel(self, attempt: Attempt) -> None:
@@ -136,7 +136,7 @@ class Host(Owner, Protocol):
         """Return the command that starts a run."""
 
     def start_child(
-        self, transaction: Transaction, start: c.Start, parent: RunState, position: str, before: Previous | None
+        self, transaction: Transaction, start: c.Start, parent: RunState, position: str, before: PreviousRun | None
     ) -> RunState:
         """Start a child run, and return its state. It may continue `before`, the child of an earlier attempt."""
 
@@ -212,16 +212,16 @@ class Attempt:
     task_result: tuple[bytes, Any] | None = None
     host_ends: HostEnds | None = None
     # A replay check replaces these classes with ones that log and write nothing.
-    _claim: ClassVar[type[Claim]] = Claim
-    _buffer: ClassVar[type[WriteBuffer]] = WriteBuffer
+    _claim_class: ClassVar[type[Claim]] = Claim
+    _write_buffer_class: ClassVar[type[WriteBuffer]] = WriteBuffer
 
     def __init__(self, worker: Host, workflow: Workflow[..., Any], state: RunState, history: History) -> None:
         self.worker, self.history = worker, history
         self.cursor = cursor = ReplayCursor(history)
-        self.claim = self._claim(worker, workflow, state)
+        self.claim = self._claim_class(worker, workflow, state)
         self.scheduler = Scheduler(self.claim, self.pump)
         self.barrier = StartBarrier(self.scheduler, cursor)
-        self.write_buffer = self._buffer(self.scheduler, cursor)
+        self.write_buffer = self._write_buffer_class(self.scheduler, cursor)
         self.pending_work = PendingWork(self.barrier, cursor)
         self.eviction = Eviction(self.barrier, self.write_buffer, cursor, self.pending_work)
         self.journal = Journal(cursor, self.barrier, self.write_buffer, self.eviction)
@@ -284,13 +284,13 @@ class Attempt:
     async def _execute(self, coroutine: Coroutine[Any, Any, Any], branch: Branch) -> None:
         """Run a branch's coroutine to its end. The end of the root branch ends the attempt."""
         result, error, stall = None, None, self.worker.stall
-        branch.begin(coroutine)
+        branch.set_coroutine(coroutine)
         try:
             result = await drive(coroutine, branch, stall, self.eviction, self.cancellation, self.diagnostics)
         except BaseException as raised:  # noqa: BLE001 - whatever the user's code raises ends its attempt
             error = raised
         finally:
-            if coroutine not in abandoned:
+            if coroutine not in abandoned_coroutines:
                 coroutine.close()
             self.scheduler.remove(branch)
         if branch.group is None:
@@ -324,7 +324,7 @@ class Attempt:
             Unwind: the attempt is over.
         """
         name, _, _ = call
-        branch = self.scheduler.branch_here()
+        branch = self.scheduler.current_branch()
         if branch is None:
             hosted = hosted_code.get()
             if hosted is None or hosted.claim is not self.claim:
@@ -382,7 +382,7 @@ class Attempt:
                 else:
                     # This worker's heartbeat is late, so another worker may have taken the run. Confirm the claim with
                     # a write, which is rejected in that case. The next iteration waits for its commit.
-                    write_buffer.send(c.Activate(self.claim.epoch, self.claim.seen))
+                    write_buffer.send(c.Activate(self.claim.epoch, self.claim.last_seen_event))
                     is_confirmed = True
 
     def may_begin(self, branch: Branch) -> bool:
@@ -440,8 +440,8 @@ class Attempt:
         if state.cancel != "none":
             self.cancellation.update()
         if self.journal.apply(changes) and self._outcome_queue is not None:
-            self._outcome_queue.shift()
-        if state.cancel == "asked" and "cancel" not in self.eviction.verdicts:
+            self._outcome_queue.shift_timers()
+        if state.cancel == "asked" and "cancel" not in self.eviction.pending_verdicts:
             self.worker.judge_cancel(self)
         if self.scheduler.runnable == 0:
             self.pump()
@@ -530,7 +530,7 @@ class Attempt:
         """Report a mismatch for the expected record, which the suspended code will never claim."""
         missing = self.cursor.expected
         assert missing is not None
-        self._stop_or_abandon(self._unclaimed(missing, "it is waiting for something else"), missing.position)
+        self._stop_or_abandon(self._unclaimed_difference(missing, "it is waiting for something else"), missing.position)
 
     def _handle_new_cancel(self) -> None:
         """Deliver the cancel, unless the code is in a `finally` block that can still finish."""
@@ -541,7 +541,7 @@ class Attempt:
             return  # The barrier pumps again after the hosted tasks have run.
         elif cancellation.hold_back_for_cleanup():
             # Steps outside the cleanup stop now, although their code receives the cancel only after the cleanup.
-            self.stop_steps(cancellation.exposed_steps())
+            self.stop_steps(cancellation.unshielded_steps())
             self.pump()
         else:
             self._deliver_cancel(live=True)
@@ -551,11 +551,11 @@ class Attempt:
         if not shield.is_needed():
             self._deliver_cancel(live=True)
         elif not self.pending_work.has_work_in_flight:
-            self.cancellation.rest()
+            self.cancellation.linger_or_park()
 
     def stop_steps(self, branches: Iterable[Branch]) -> None:
         """Stop the steps that these branches execute, ahead of the run's cancel or timeout."""
-        step_by_ref = {step.ref: step for step in self.worker.running.of(self.claim.key)}
+        step_by_ref = {step.ref: step for step in self.worker.running.of_run(self.claim.key)}
         self.worker.running.record_now(step_by_ref.values())
         for branch in branches:
             assert branch.step is not None
@@ -565,7 +565,7 @@ class Attempt:
     def _deliver_cancel(self, *, live: bool) -> None:
         """Raise the run's cancel in the code. A `live` cancel is new, and any other is replayed from the journal."""
         if live:
-            self.worker.running.record_now(self.worker.running.of(self.claim.key) if self.scheduler.busy else ())
+            self.worker.running.record_now(self.worker.running.of_run(self.claim.key) if self.scheduler.busy else ())
             self.history.note_outcome(CANCEL)
         if self.cancellation.deliver(live=live):
             if not live:
@@ -578,14 +578,14 @@ class Attempt:
 
         Nothing happens while work is in flight, or a cancel or a timeout is under way.
         """
-        is_cancelling = self.barrier.is_cancel_pending or "cancel" in self.eviction.verdicts
+        is_cancelling = self.barrier.is_cancel_pending or "cancel" in self.eviction.pending_verdicts
         is_timing_out = is_overdue(self.claim.state) and not self.barrier.is_halted
         if self.pending_work.has_work_in_flight or is_cancelling or is_timing_out:
             return
         if self.diagnostics.error is not None and not (self.barrier.is_paused or self._owes_undos):
             self.worker.fail_attempt(self, self.diagnostics.error)
         else:
-            self.cancellation.rest()
+            self.cancellation.linger_or_park()
 
     # --------------------------------------------------------------- mismatches
 
@@ -602,7 +602,7 @@ class Attempt:
         If the difference is inside a saga whose recorded rollback can finish without the code, that rollback is
         finished instead.
         """
-        branch = self.scheduler.branch_here()
+        branch = self.scheduler.current_branch()
         # `pump` may run in the task of the branch that suspended last. Such a branch has a wait, and is not the one
         # whose call differs.
         is_calling = branch is not None and branch.wait is None
@@ -625,11 +625,11 @@ class Attempt:
         self.barrier.hold("mismatch")
         # A patch without a record may explain the difference, or a person could accept the edit. In both cases, the
         # worker first examines the run with replay checks.
-        if self.cursor.declined or (difference.edit and difference.accept):
+        if self.cursor.declined_patches or (difference.edit and difference.accept):
             self.eviction.leave(None)
-            self.worker.diagnose(self, difference)
+            self.worker.start_replay_check(self, difference)
         else:
-            stop_for(self.write_buffer, self.eviction, self.history, difference)
+            stop_mismatched_run(self.write_buffer, self.eviction, self.history, difference)
 
     def may_have_late_patch(self) -> bool:
         """Return whether `ctx.patched` returned False only for lack of a record, and no replay check confirmed that.
@@ -637,7 +637,7 @@ class Attempt:
         Such a patch may have been added after the run had already executed the new code, which would explain a
         mismatch.
         """
-        declined = self.cursor.declined.items()
+        declined = self.cursor.declined_patches.items()
         return not all(self.history.markers.has(position, OldCode(name)) for name, position in declined)
 
     def passes_over(self, difference: Difference) -> bool:
@@ -672,9 +672,9 @@ class Attempt:
         unguarded = [crash for crash in self.crashes_at(position) if not crash.is_patched(position)]
         must_stop = not all(crash.is_excused(self.claim.workflow) for crash in unguarded)
         if must_stop:
-            self.stop_for_mismatch(after_crash(position, asked, self.caller))
+            self.stop_for_mismatch(difference_after_crash(position, asked, self.caller))
         elif unguarded:
-            self.claim.warn_once(EXCUSED)
+            self.claim.warn_once(EXCUSED_CRASH_WARNING)
         return must_stop
 
     def stop_before_failure(self) -> bool:
@@ -691,9 +691,9 @@ class Attempt:
         `how` says what the code did instead, as in "it returned".
         """
         if (missing := self.cursor.expected) is not None:
-            self.stop_for_mismatch(self._unclaimed(missing, how))
+            self.stop_for_mismatch(self._unclaimed_difference(missing, how))
         return missing is not None
 
-    def _unclaimed(self, missing: Recorded, how: str) -> Difference:
+    def _unclaimed_difference(self, missing: Recorded, how: str) -> Difference:
         """Describe an unclaimed record as a difference, including the edit of a hosted call that may explain it."""
-        return not_claimed(missing, how)._replace(edit=self.matcher.hosted_edit_of(missing))
+        return unclaimed_difference(missing, how)._replace(edit=self.matcher.hosted_edit_of(missing))

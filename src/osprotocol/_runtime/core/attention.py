@@ -12,7 +12,7 @@ from typing import Any
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY, tried_field
 from osprotocol._lifecycle.holds import attention_for
-from osprotocol._runtime.calls.compare import INPUT, Difference
+from osprotocol._runtime.calls.compare import INPUT_KEY, Difference
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.write_buffer import WriteBuffer
@@ -37,7 +37,9 @@ def untried_codes(claim: Claim, history: History, for_input: bool) -> set[str]:
     return {definition.code for definition in definitions} - tried
 
 
-def stop_for(write_buffer: WriteBuffer, eviction: Eviction, history: History, difference: Difference) -> None:
+def stop_mismatched_run(
+    write_buffer: WriteBuffer, eviction: Eviction, history: History, difference: Difference
+) -> None:
     """Stop a run whose code and journal disagree, before it has any further effect.
 
     One transaction records the mismatch, and decides what happens to the run:
@@ -48,7 +50,7 @@ def stop_for(write_buffer: WriteBuffer, eviction: Eviction, history: History, di
     - Otherwise, a person is asked.
     """
     claim = write_buffer.claim
-    worker, key, workflow, for_input = claim.owner, claim.key, claim.workflow, difference.key == INPUT
+    worker, key, workflow, for_input = claim.owner, claim.key, claim.workflow, difference.key == INPUT_KEY
     own_codes = {"code": workflow.code, "inputCode": workflow._input_code} if for_input else {"code": workflow.code}
     tried = {*history.mismatched_codes, *own_codes.values()}
     note = encode({**own_codes, "key": difference.key, "recorded": difference.recorded, "asked": difference.asked})
@@ -58,8 +60,9 @@ def stop_for(write_buffer: WriteBuffer, eviction: Eviction, history: History, di
     )
 
     def record_mismatch(transaction: Transaction) -> Any:
-        if transaction.state(key).cancel == "asked" and "cancel" in eviction.verdicts:
-            # The verdict of `before_cancel` needs this claim. `Cancellation.judged` releases the run afterward.
+        if transaction.state(key).cancel == "asked" and "cancel" in eviction.pending_verdicts:
+            # The verdict of `before_cancel` needs this claim. `Cancellation.on_verdict_committed` releases the run
+            # afterward.
             return None
         state = transaction.apply(key, c.Note(MISMATCHED, note)).state
         workers = transaction.rows("living_workers")

@@ -15,7 +15,7 @@ from typing import Any, NoReturn
 from osprotocol._introspection.call_sites import location_of
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import hosted_code
-from osprotocol._runtime.core.diagnostics import not_awaited
+from osprotocol._runtime.core.diagnostics import not_awaited_error
 from osprotocol._runtime.core.driver import Abandoned
 from osprotocol._runtime.core.groups import cancellable
 
@@ -30,7 +30,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         arguments: passed to `body` after the attempt and the branch.
     """
 
-    __slots__ = ("_arguments", "_attempt", "_body", "_call", "_running")
+    __slots__ = ("_arguments", "_attempt", "_body", "_call_site", "_generator")
 
     def __init__(
         self, attempt: Attempt, name: str, body: Callable[..., Coroutine[Any, Any, Any]], *arguments: Any
@@ -39,10 +39,10 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         # `_body` becomes None once the operation has started or was discarded.
         self._body: Callable[..., Coroutine[Any, Any, Any]] | None = body
         self._arguments = arguments
-        self._running: Any = None
+        self._generator: Any = None
         # Frame 1 is the method of the context, and frame 2 is the code that has called it.
         frame = sys._getframe(2)
-        self._call = attempt.diagnostics.unawaited[hash(self)] = name, frame.f_code, frame.f_lasti
+        self._call_site = attempt.diagnostics.unawaited[hash(self)] = name, frame.f_code, frame.f_lasti
 
     def __await__(self) -> Generator[Any, Any, Any]:
         body, self._body = self._body, None
@@ -52,26 +52,26 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         attempt.diagnostics.unawaited.pop(hash(self), None)
         hosted = hosted_code.get()
         # A task inside `ctx.host` is not a branch, so the hosted code performs the operation in a new branch.
-        if hosted is not None and hosted.claim is attempt.claim and attempt.scheduler.branch_here() is None:
-            return hosted.perform(self._call, body, self._arguments).__await__()
+        if hosted is not None and hosted.claim is attempt.claim and attempt.scheduler.current_branch() is None:
+            return hosted.perform(self._call_site, body, self._arguments).__await__()
         if attempt.diagnostics.ignores_unwind:
             return Abandoned().__await__()
         try:
-            branch = attempt.enter(self._call)
+            branch = attempt.enter(self._call_site)
         except BaseException:
             discard(self._arguments)
             raise
         # The user's code in a group receives one cancel if the group is stopped.
         if branch.code is not None and not branch.cancelled_at:
             # Avoid the `call_name` property for speed, because the steps of every gather and map get here.
-            name, _, _ = self._call
+            name, _, _ = self._call_site
             return cancellable(attempt, branch, name, body(attempt, branch, *self._arguments)).__await__()
         return body(attempt, branch, *self._arguments).__await__()
 
     @property
     def call_name(self) -> str:
         """The name of the call, such as ``ctx.step``."""
-        name, _, _ = self._call
+        name, _, _ = self._call_site
         return name
 
     @property
@@ -82,18 +82,18 @@ class ContextOperation(Coroutine[Any, Any, Any]):
     # These methods complete the coroutine protocol. asyncio calls them if the operation itself is wrapped in a task.
 
     def send(self, value: Any) -> Any:
-        if self._running is None:
-            self._running = self.__await__()
-        return self._running.send(value)
+        if self._generator is None:
+            self._generator = self.__await__()
+        return self._generator.send(value)
 
     def throw(self, *error: Any) -> Any:
-        if self._running is None:
-            self._running = self.__await__()
-        return self._running.throw(*error)
+        if self._generator is None:
+            self._generator = self.__await__()
+        return self._generator.throw(*error)
 
     def close(self) -> None:
-        if self._running is not None:
-            self._running.close()
+        if self._generator is not None:
+            self._generator.close()
         self.discard()
 
     def discard(self) -> None:
@@ -111,15 +111,15 @@ class ContextOperation(Coroutine[Any, Any, Any]):
     # These methods raise an error in code that mistakes the operation for its result, as in `if ctx.step(...):`.
 
     def __repr__(self) -> str:
-        return f"<{self.call_name} at {location_of(self._call)}>"
+        return f"<{self.call_name} at {location_of(self._call_site)}>"
 
-    def _not_awaited(self) -> NoReturn:
-        raise self._attempt.diagnostics.record(not_awaited(self._call))
+    def _raise_not_awaited(self) -> NoReturn:
+        raise self._attempt.diagnostics.record(not_awaited_error(self._call_site))
 
-    __bool__ = __str__ = _not_awaited
+    __bool__ = __str__ = _raise_not_awaited
 
     def __eq__(self, other: object) -> bool:
-        return self is other or (not isinstance(other, ContextOperation) and self._not_awaited())
+        return self is other or (not isinstance(other, ContextOperation) and self._raise_not_awaited())
 
     # This hash is the key in `Diagnostics.unawaited`. It is as unique as `id`, which would call every audit hook of the
     # process.

@@ -29,13 +29,13 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._runtime.stored.fingerprints import IdenticalCall
 
-BESIDE = "__osp_beside__"
+RELATED_POSITIONS = "__osp_beside__"
 """The name of an exception attribute that lists further positions for `causes_of`. On the error of a gather, these are
 the failures after which its other branches cleaned up. An error that has left blocks of `ctx.saga` also lists their
 positions."""
 
 
-_SHIELDED = ("ctx.step", "ctx.start")
+_SHIELDED_OPERATIONS = ("ctx.step", "ctx.start")
 """The operations that a stop does not interrupt in a cleanup block. It does interrupt waits, which may never end."""
 
 
@@ -52,7 +52,7 @@ class Wait(asyncio.Future[Any]):
     is_queued = False
     due_at = 0
 
-    def expect_at(self, at: int) -> None:
+    def set_due_at(self, at: int) -> None:
         """Set when the wait's timer ends."""
         self.due_at = at
 
@@ -215,11 +215,12 @@ class Branch:
         is_withdrawn: the branch's step was cancelled because no code waits for it any more.
         hosted: the hosted code that the branch waits for in `ctx.host`.
         last_wait: in a race, the branch's last operation that was a wait.
-        outside: for each `ctx.saga` block that the branch is in, outermost first, where the branch continues afterward.
+        outer_levels: for each `ctx.saga` block that the branch is in, outermost first, where the branch continues
+            afterward.
         task: the asyncio task that runs the branch.
         wait: the wait on which the branch is suspended.
         step: the step that the branch is executing.
-        is_foreign: the branch awaits something other than a context operation.
+        is_in_foreign_await: the branch awaits something other than a context operation.
     """
 
     prefix: str
@@ -237,12 +238,12 @@ class Branch:
     is_withdrawn: bool = False
     hosted: HostedCode | None = None
     last_wait: EndedWait | None = None
-    outside: tuple[OuterLevel, ...] = ()
+    outer_levels: tuple[OuterLevel, ...] = ()
     # Only the scheduler assigns the following fields.
     task: asyncio.Task[Any] | None = None
     wait: Wait | None = None
     step: StepRef | None = None
-    is_foreign: bool = False
+    is_in_foreign_await: bool = False
 
     def next_position(self) -> str:
         """Allocate and return the position of the branch's next operation."""
@@ -253,13 +254,13 @@ class Branch:
         """Renumber the branch, so that its next operation gets `position`, which must end in ``.1``."""
         self.prefix, self.count = position[:-1], 0
 
-    def return_position(self) -> None:
+    def release_position(self) -> None:
         """Undo `next_position`, so that the next operation gets the same position."""
         self.count -= 1
 
     def enter_block(self, prefix: str) -> None:
         """Enter a `ctx.saga` block, whose operations are numbered from 1 under a `prefix` of their own."""
-        self.outside += (OuterLevel(self.prefix, self.count),)
+        self.outer_levels += (OuterLevel(self.prefix, self.count),)
         self.prefix, self.count = prefix, 0
         self.last_wait = None
 
@@ -269,27 +270,27 @@ class Branch:
         If the branch received its cancel inside the block, what follows the block is still its cleanup.
         """
         was_cancelled_inside = self.cancelled_at.startswith(self.prefix)
-        self.prefix, self.count = self.outside[-1]
-        self.outside = self.outside[:-1]
+        self.prefix, self.count = self.outer_levels[-1]
+        self.outer_levels = self.outer_levels[:-1]
         self.last_wait = None
         if was_cancelled_inside:
             self.note_cancel()
 
     @property
-    def own_prefix(self) -> str:
+    def base_prefix(self) -> str:
         """The branch's `prefix` outside of all `ctx.saga` blocks."""
-        return self.outside[0].prefix if self.outside else self.prefix
+        return self.outer_levels[0].prefix if self.outer_levels else self.prefix
 
     @property
     def rolls_back(self) -> bool:
         """Whether the branch runs the undos of a `ctx.saga`."""
         return self.group is not None and self.group.is_rollback
 
-    def begin(self, coroutine: Coroutine[Any, Any, Any]) -> None:
+    def set_coroutine(self, coroutine: Coroutine[Any, Any, Any]) -> None:
         """Store the coroutine that the branch's task has begun to run."""
         self.coroutine = coroutine
 
-    def run_code(self, code: Coroutine[Any, Any, Any]) -> None:
+    def set_code(self, code: Coroutine[Any, Any, Any]) -> None:
         """Note that the branch runs a coroutine of the user, and not just a single operation."""
         self.code = code
 
@@ -297,11 +298,11 @@ class Branch:
         """Store the name of the operation that the branch is calling."""
         self.operation = name
 
-    def serve(self, task: asyncio.Task[Any] | None) -> None:
+    def set_calling_task(self, task: asyncio.Task[Any] | None) -> None:
         """Set the task of hosted code that waits for the branch's operation; None once no task does."""
         self.calling_task = task
 
-    def host(self, hosted: HostedCode | None) -> None:
+    def set_hosted(self, hosted: HostedCode | None) -> None:
         """Set the hosted code that the branch waits for; None once that code has ended."""
         self.hosted = hosted
 
@@ -316,7 +317,7 @@ class Branch:
     @property
     def may_be_shielded(self) -> bool:
         """Whether the branch is stopped, and its newest operation is of a kind that continues in a cleanup block."""
-        return self.operation in _SHIELDED and self.is_stopped and self.may_clean_up
+        return self.operation in _SHIELDED_OPERATIONS and self.is_stopped and self.may_clean_up
 
     async def perform(self, operation: Coroutine[Any, Any, Any], *, is_shielded: bool) -> Any:
         """Await an operation of the branch's code. With `is_shielded`, stopped groups do not affect the operation."""
@@ -332,7 +333,7 @@ class Branch:
 
         `effect_of` inspects the code's frames. It is called only for a branch that has code and may run its cleanup.
         """
-        if self.code is not None and self.is_stopped and self.may_clean_up and not self.is_foreign:
+        if self.code is not None and self.is_stopped and self.may_clean_up and not self.is_in_foreign_await:
             self.is_shielded, self.handles_cancel = effect_of(self)
 
     def let_step_finish(self) -> None:
@@ -391,7 +392,7 @@ class Branch:
         last_wait = self.last_wait
         return last_wait.ended_at if last_wait is not None and last_wait.number == self.count - 1 else None
 
-    def hold_back(self) -> bool:
+    def concede_race(self) -> bool:
         """Note that the branch waits to lose a race, as it did before a retry, and return whether it may wait.
 
         The branch concedes the innermost race that another branch can still win, and all races inside that one. If
@@ -400,7 +401,7 @@ class Branch:
         # Collect the races around the branch, innermost first, each with the prefix of the competing branch.
         races, branch = [], self
         while branch.group is not None and branch.parent is not None and not branch.cancelled_at:
-            races += [(branch.group, branch.own_prefix)] if branch.group.is_race else []
+            races += [(branch.group, branch.base_prefix)] if branch.group.is_race else []
             branch = branch.parent
         for depth, (group, prefix) in enumerate(races, 1):
             if len(group.held_back | {prefix}) < group.size:
@@ -409,14 +410,14 @@ class Branch:
                 return True
         return False
 
-    def works_in(self, race: BranchGroup) -> bool:
+    def is_working_in(self, race: BranchGroup) -> bool:
         """Return whether the branch is in a race, and waits neither for an outcome nor for nested branches."""
         return type(self.wait) is not Join and (self.wait is None or self.wait.position is None) and self.race is race
 
     @property
     def is_suspended(self) -> bool:
         """Whether the branch waits or executes a step, so that a cancel can be raised in it."""
-        return self.step is not None or self.is_foreign or (self.wait is not None and not self.wait.done())
+        return self.step is not None or self.is_in_foreign_await or (self.wait is not None and not self.wait.done())
 
     @property
     def is_stopped(self) -> bool:
@@ -437,7 +438,7 @@ class Branch:
         return all(group.cleans_up for group in self._groups() if group.is_stopped)
 
     @property
-    def has_code_beside(self) -> bool:
+    def has_concurrent_code(self) -> bool:
         """Whether the workflow's code may run in another branch while this one executes a step."""
         return any(group.has_code for group in self._groups())
 
@@ -447,7 +448,7 @@ class Branch:
         return any(group.is_stopped and group.is_race for group in self._groups())
 
     @property
-    def is_beaten(self) -> bool:
+    def has_lost_to_result(self) -> bool:
         """Whether another branch has won a race around this one with a result, and not with an error."""
         return any(group.winner is not None for group in self._groups())
 
@@ -463,7 +464,7 @@ class Branch:
         return next((failure for failure in failures if isinstance(failure, ChapterEnded)), None)
 
     @contextmanager
-    def failing(self, is_failure: bool) -> Iterator[None]:
+    def undelivered_failure(self, is_failure: bool) -> Iterator[None]:
         """Count a recorded failure in the branch's group during this block, in which the failure awaits delivery.
 
         The sibling branches start nothing meanwhile; see `may_be_stopped`. Nothing is counted unless `is_failure` is
@@ -512,8 +513,8 @@ def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
     """Return the positions of the failed steps, child runs or inputs that led to an error.
 
     The search follows the chain of causes to the first exception that has a position. For an exception group, it
-    returns the positions of all members. Positions that an exception on the way lists under `BESIDE` are added, so the
-    failure of a gather also stands for the failures of its other branches.
+    returns the positions of all members. Positions that an exception on the way lists under `RELATED_POSITIONS` are
+    added, so the failure of a gather also stands for the failures of its other branches.
 
     Args:
         error: the error that the code raised.
@@ -526,7 +527,7 @@ def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
     while current is not None and id(current) not in seen:
         seen.add(id(current))
         position: str | None = getattr(current, "__osp_position__", None)
-        related_positions += vars(current).get(BESIDE, ())
+        related_positions += vars(current).get(RELATED_POSITIONS, ())
         if position is not None:
             return list(dict.fromkeys((position, *related_positions)))
         if isinstance(current, BaseExceptionGroup):

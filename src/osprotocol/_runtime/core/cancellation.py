@@ -23,7 +23,7 @@ from osprotocol._introspection.cleanup import was_raised_in_cleanup
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY, STOPPED_WORK
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._lifecycle.positions import after, group_of, groups_around, host_of, is_beside
+from osprotocol._lifecycle.positions import are_concurrent, group_of, groups_around, host_of, next_position
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.branches import Branch, StopWait, Wait
 from osprotocol._runtime.core.claim import StepRef
@@ -38,7 +38,7 @@ from osprotocol._runtime.stored.events import CANCEL
 from osprotocol._runtime.stored.markers import Cleanup, FinishingStep
 from osprotocol._store.transaction import Operation
 
-STOPPED = "another branch has finished first or failed"
+BRANCH_STOPPED_MESSAGE = "another branch has finished first or failed"
 """The message of the `CancelledError` that a branch receives when its group is stopped."""
 
 
@@ -47,7 +47,7 @@ class Straggler:
     """An operation that was stopped and has not ended.
 
     Attributes:
-        what: a description of the operation for warnings. With `keeps_slot`, it is the bare name of the step.
+        description: a description of the operation for warnings. With `keeps_slot`, it is the bare name of the step.
         until: when the successors begin even if the operation has not ended; None if they wait without a limit.
         is_thread: the operation is a step that is still executing in a thread.
         keeps_slot: it is a thread of a run under a concurrency limit, so the run keeps its slot until the thread ends.
@@ -57,7 +57,7 @@ class Straggler:
     """
 
     position: str
-    what: str
+    description: str
     until: int | None = None
     is_thread: bool = False
     keeps_slot: bool = False
@@ -82,10 +82,11 @@ class Cancellation:
         draining: by position, the operations that the stop of a group does not interrupt.
         threads: for each step that executes in a thread, the future of its end. It is filled only if the run may be
             under a concurrency limit.
-        unfinished: why the run's cleanup is incomplete; None if nothing has gone wrong. A replay determines it again.
+        unfinished_cleanup: why the run's cleanup is incomplete; None if nothing has gone wrong. A replay determines it
+            again.
     """
 
-    unfinished: c.UnfinishedCleanup | None = None
+    unfinished_cleanup: c.UnfinishedCleanup | None = None
 
     def __init__(self, journal: Journal, barrier: StartBarrier) -> None:
         self._journal, self._claim, self._barrier, self._scheduler = journal, journal.claim, barrier, barrier.scheduler
@@ -111,9 +112,9 @@ class Cancellation:
         """Hold the attempt at the `StartBarrier` for as long as its code has yet to receive the run's cancel."""
         self._barrier.hold("cancel", self._claim.state.cancel == "cancelling" and not self.is_delivered)
 
-    def judged(self, operation: Operation) -> None:
+    def on_verdict_committed(self, operation: Operation) -> None:
         """Continue after the write with the verdict of ``before_cancel`` was committed or rejected."""
-        self._journal.eviction.set_judging("cancel", False)
+        self._journal.eviction.set_verdict_pending("cancel", False)
         if operation.error is not None:
             self._claim.lose(operation.error)
         # A mismatch has stopped the attempt meanwhile, and kept the claim only for this verdict.
@@ -129,12 +130,12 @@ class Cancellation:
             return False
         self._barrier.hold_back_cancel(shield)
         self.clock.begin_shield()
-        self._record_wait()
+        self._restart_clock()
         for until in shield.retry_delays():
             self.clock.exclude_retry_delay(until)
         return True
 
-    def exposed_steps(self) -> list[Branch]:
+    def unshielded_steps(self) -> list[Branch]:
         """Return the branches whose steps have to stop even though the cancel is held back.
 
         These are the executing steps outside of any cleanup. Steps in a `ctx.host` are left to the hosted code.
@@ -159,12 +160,12 @@ class Cancellation:
         """
         if self.let_hosted_code_catch_up():
             return False
-        if self.unfinished is None and (problem := interrupted_cleanup(self._scheduler)) is not None:
-            self.unfinished = c.UnfinishedCleanup(problem)
+        if self.unfinished_cleanup is None and (problem := interrupted_cleanup(self._scheduler)) is not None:
+            self.unfinished_cleanup = c.UnfinishedCleanup(problem)
         if self._barrier.is_cancel_held_back:
             self._barrier.stop_holding_back_cancel()
             self.clock.end_shield()
-            self._record_wait()  # The cancel's handlers get a full period of their own.
+            self._restart_clock()  # The cancel's handlers get a full period of their own.
         self.is_delivered = True
         self.update()
         if live:
@@ -172,7 +173,7 @@ class Cancellation:
                 self._journal.record(c.Entry(CANCEL))
                 self._journal.eviction.activate()
         if any(branch.hosted for branch in self._scheduler.branches.values()):
-            self._barrier.let_cancel_spread()
+            self._barrier.let_hosted_tasks_settle()
         assert self._scheduler.root is not None
         self._scheduler.cancel_branch(self._scheduler.root)
         return True
@@ -205,13 +206,13 @@ class Cancellation:
     def note_error(self, error: BaseException) -> bool:
         """Note an error that has ended some code, and return whether it means that the run's cleanup has failed.
 
-        The first such failure is stored in `unfinished`.
+        The first such failure is stored in `unfinished_cleanup`.
         """
         if self._claim.state.cancel != "cancelling" or not isinstance(error, Exception):
             return False
         has_failed = self.is_delivered or was_raised_in_cleanup(error)
-        if has_failed and self.unfinished is None:
-            self.unfinished = c.UnfinishedCleanup(f"it raised {summary_of(error)}", type(error).__name__)
+        if has_failed and self.unfinished_cleanup is None:
+            self.unfinished_cleanup = c.UnfinishedCleanup(f"it raised {summary_of(error)}", type(error).__name__)
         return has_failed
 
     def set_draining(self, position: str, operation: Draining | None) -> None:
@@ -241,10 +242,10 @@ class Cancellation:
         """
         if branch.may_clean_up:
             self.begin_cleanup(branch)
-        elif self._journal.history.has_passed(after(branch.position)):
+        elif self._journal.history.has_passed(next_position(branch.position)):
             return  # In an earlier pass, this await ended by itself and the branch continued.
         assert branch.task is not None
-        branch.task.cancel(STOPPED)
+        branch.task.cancel(BRANCH_STOPPED_MESSAGE)
 
     # ---------------------------------------------------------------- stopped work
 
@@ -278,10 +279,10 @@ class Cancellation:
             ended.add_done_callback(lambda _: timer.cancel())
         self.stragglers[straggler] = None
         # Only this process can detect the end of the thread, so the run must not be parked meanwhile.
-        straggler.on_end = self._scheduler.expect(is_busy=True, for_outcome=False)
+        straggler.on_end = self._scheduler.track_work(is_busy=True, for_outcome=False)
         ended.add_done_callback(lambda _: self.remove(straggler))
         if straggler.keeps_slot:
-            self._record_wait()
+            self._restart_clock()
 
     def add_child(self, position: str, name: str, run_id: str) -> None:
         """Add a child run that was cancelled with this run as a straggler, unless it has already ended.
@@ -317,7 +318,7 @@ class Cancellation:
         straggler.on_end()
         # Restart the cleanup clock if this straggler had stopped it, or was the last one that a cleanup waited for.
         if straggler.keeps_slot or (straggler.waits and self.is_cleaning_up and not self.stragglers):
-            self._record_wait()
+            self._restart_clock()
         for wait in straggler.waits:
             self._journal.eviction.activate()
             self._scheduler.resolve(wait)
@@ -326,14 +327,14 @@ class Cancellation:
     def _give_up(self, straggler: Straggler) -> None:
         """Stop waiting for a straggler. Warn if it has not ended and a successor was waiting for it."""
         if straggler in self.stragglers and straggler.waits and not self._claim.is_over:
-            text = f"{straggler.what} was stopped, but has not ended within the cleanup time"
+            text = f"{straggler.description} was stopped, but has not ended within the cleanup time"
             advice = "allow more time with Cancel(graceful_timeout_ms=...)"
             self._claim.warn_once(f"{text}, so it may outlast its cleanup; {advice}")
         self.remove(straggler)
 
-    def _record_wait(self) -> None:
+    def _restart_clock(self) -> None:
         """Restart the cleanup clock, so that its period begins when the wait for the current stragglers ends."""
-        abandoned_step = next((straggler.what for straggler in self.stragglers if straggler.keeps_slot), None)
+        abandoned_step = next((straggler.description for straggler in self.stragglers if straggler.keeps_slot), None)
         until = max((straggler.until or 0 for straggler in self.stragglers), default=0)
         self.clock.restart(until, abandoned_step)
 
@@ -351,7 +352,7 @@ class Cancellation:
             yield
         finally:
             if stops_clock and not self._claim.is_over:
-                self._record_wait()
+                self._restart_clock()
 
     @contextmanager
     def waiting_for_limit(self, branch: Branch) -> Iterator[None]:
@@ -367,9 +368,9 @@ class Cancellation:
             has_turn = not self._barrier.is_blocked(branch)
         finally:
             if self.is_cleaning_up and (has_turn or self.clock.is_stopped) and not self._claim.is_over:
-                self._record_wait()
+                self._restart_clock()
 
-    def rest(self) -> None:
+    def linger_or_park(self) -> None:
         """Let an attempt in which nothing executes linger or park.
 
         If its cleanup is waiting for a step's limit, stop the cleanup clock first. `waiting_for_limit` restarts it.
@@ -379,7 +380,7 @@ class Cancellation:
             is_cleanup_queued = not all(map(self._barrier.is_blocked, queued_branches))
             if is_cleanup_queued and not self.clock.is_stopped:
                 self.clock.stop()
-        self._journal.eviction.rest()
+        self._journal.eviction.linger_or_park()
 
     def predecessor_of(self, branch: Branch) -> Straggler | None:
         """Return a straggler that a branch's current operation has to wait for; None if there is none.
@@ -397,7 +398,7 @@ class Cancellation:
         candidates = (
             straggler
             for straggler in stragglers
-            if straggler.position.startswith(scope_prefix) and not is_beside(position, straggler.position)
+            if straggler.position.startswith(scope_prefix) and not are_concurrent(position, straggler.position)
         )
         return next(
             (straggler for straggler in candidates if straggler.is_thread or straggler.position != position), None
@@ -408,10 +409,10 @@ class Cancellation:
         wait, until = Wait(), straggler.until
         straggler.waits.append(wait)
         if until is not None:
-            outcome_queue.add_timer(until, self._claim.state.paused_us, self._claim.seen + 1, branch, wait)
+            outcome_queue.add_timer(until, self._claim.state.paused_us, self._claim.last_seen_event + 1, branch, wait)
             if self.is_cleaning_up and until > self._awaited_until:
                 self._awaited_until = max(other.until or 0 for other in self.stragglers)
-                self._record_wait()
+                self._restart_clock()
         await self._scheduler.wait_on(branch, wait)
         if straggler in self.stragglers and (postponed_until := straggler.read_until()) > self._claim.owner.clock.now():
             # The straggler has got more time. The caller finds it again, and continues to wait.
@@ -435,14 +436,14 @@ class Cancellation:
                 if self._claim.is_over or not self.is_delivered:
                     raise
 
-    async def outlast_threads(self) -> None:
+    async def wait_for_threads_after_timeout(self) -> None:
         """Record the timeout of a run under a concurrency limit, and wait for the run's threads to end.
 
         The recorded timeout keeps the code from starting anything more. The run must not fail before its threads have
         ended, because that would free its slot while they are still executing.
         """
         self._journal.write_buffer.require_format(STABLE_REPLAY)
-        self._journal.write_buffer.send(c.PassTimeout(self._claim.epoch))
+        self._journal.write_buffer.send(c.RecordTimeout(self._claim.epoch))
         straggler_positions = {straggler.position for straggler in self.stragglers}
         for ended, (name, position) in self.threads.items():
             if position not in straggler_positions:

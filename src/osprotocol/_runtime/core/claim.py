@@ -32,8 +32,8 @@ class Owner(Protocol):
     Attributes:
         linger_s: how long an attempt that only waits stays in memory before its run is parked.
         key: the worker's key in the store; None while the worker is not registered.
-        left: the runs that this worker leaves to other workers, by key. Each value is the number of the run's newest
-            event at that time. The worker does not claim the run until that number changes.
+        skipped_event_by_run: the runs that this worker leaves to other workers, by key. Each value is the number of the
+            run's newest event at that time. The worker does not claim the run until that number changes.
     """
 
     store: Store
@@ -42,7 +42,7 @@ class Owner(Protocol):
     loop: asyncio.AbstractEventLoop
     linger_s: float
     key: int | None
-    left: dict[int, int]
+    skipped_event_by_run: dict[int, int]
 
     def release_claim(self, claimed: RunState) -> None:
         """Release a run to all workers, if the claim with the epoch of `claimed` still holds."""
@@ -80,13 +80,13 @@ class Claim:
         id: the run's public id.
         key: the run's key in the store.
         epoch: the epoch of this claim, which the attempt's commands carry.
-        seen: the number of the newest event that the attempt has applied.
+        last_seen_event: the number of the newest event that the attempt has applied.
         is_over: the phase is final, so the attempt starts and records nothing more.
     """
 
     def __init__(self, owner: Owner, workflow: Workflow[..., Any], state: RunState) -> None:
         self.owner, self.workflow, self.state = owner, workflow, state
-        self.id, self.key, self.epoch, self.seen = state.id, state.key, state.epoch, state.event
+        self.id, self.key, self.epoch, self.last_seen_event = state.id, state.key, state.epoch, state.event
         self.phase, self.is_over = Phase.EXECUTING, False
         self._on_lost: Callable[[], None] | None = None
 
@@ -112,7 +112,7 @@ class Claim:
             return False
         # Events that arrive while the journal is loading are applied later, so they do not count as seen yet.
         if self.phase is not Phase.LOADING:
-            self.seen = state.event
+            self.last_seen_event = state.event
         return True
 
     def renew(self, state: RunState) -> None:
@@ -142,17 +142,17 @@ class Claim:
     def release(self) -> None:
         """Release the run if the claim still holds, as soon as the store works."""
         # `state` may already have the epoch of a later claim, which must not be released.
-        self.owner.release_claim(self.state.but(epoch=self.epoch))
+        self.owner.release_claim(self.state.replace(epoch=self.epoch))
 
     def hand_over(self, transaction: Transaction, *, to_others: bool = True) -> Decision:
         """Release the run in a transaction, so that it can be claimed again at once.
 
         With `to_others`, this worker does not claim the run again until the run has a new event.
         """
-        decision = transaction.apply(self.key, c.Yield(self.epoch, self.seen, release=True, runnable=True))
+        decision = transaction.apply(self.key, c.Yield(self.epoch, self.last_seen_event, release=True, runnable=True))
         # A dry run only collects the transaction's reads, and must change nothing outside of it.
-        if to_others and not transaction.is_dry:
-            self.owner.left[self.key] = decision.state.event
+        if to_others and not transaction.is_dry_run:
+            self.owner.skipped_event_by_run[self.key] = decision.state.event
         return decision
 
     def log(self, level: str, message: str, step: StepRef | None = None, fields: dict[str, Any] | None = None) -> None:

@@ -19,11 +19,11 @@ from osprotocol._runtime.core.write_buffer import WriteBuffer
 
 NEVER_US = 365 * 86_400 * US_PER_S
 """One year, which stands for a wait without an end."""
-_RETRY_DELAYS_US = 3_600 * US_PER_S
+_MAX_RETRY_DELAYS_US = 3_600 * US_PER_S
 """Under the default period, the retry delays of steps do not count as cleanup time until they add up to this."""
 
 
-def _has_default_limit(state: RunState) -> bool:
+def _has_default_period(state: RunState) -> bool:
     """Return whether the run has the default cleanup period, and its program has not set that value explicitly."""
     equals_default = parse_policy(state.policy).graceful_timeout_ms == Policy().graceful_timeout_ms
     return equals_default and not state.has_own_cleanup_timeout
@@ -31,7 +31,7 @@ def _has_default_limit(state: RunState) -> bool:
 
 def _allowed_delays_us(state: RunState) -> int:
     """Return how much retry delay may extend the run's cleanup. A period that the program has set is not extended."""
-    return _RETRY_DELAYS_US if _has_default_limit(state) else 0
+    return _MAX_RETRY_DELAYS_US if _has_default_period(state) else 0
 
 
 class CleanupClock:
@@ -52,12 +52,12 @@ class CleanupClock:
         """The instant from which `restart` last made the time count. It is far in the future while the clock is
         stopped."""
         self.shield_ends_at: int | None = None
-        self._alarm: Timer | None = None
+        self._shield_timer: Timer | None = None
 
     @property
     def is_set_by_program(self) -> bool:
         """Whether the program has set ``graceful_timeout_ms`` for this run, instead of using the default."""
-        return not _has_default_limit(self._claim.state)
+        return not _has_default_period(self._claim.state)
 
     @property
     def is_timing_shield(self) -> bool:
@@ -134,7 +134,7 @@ class CleanupClock:
 
     def _end_shield_at(self, at: int | None) -> None:
         """Set `shield_ends_at`, and schedule a `pump` for that instant, which delivers the cancel. None clears both."""
-        if self._alarm is not None:
-            self._alarm.cancel()
+        if self._shield_timer is not None:
+            self._shield_timer.cancel()
         self.shield_ends_at = at
-        self._alarm = None if at is None else self._claim.owner.clock.call_at(at, self._scheduler.pump)
+        self._shield_timer = None if at is None else self._claim.owner.clock.call_at(at, self._scheduler.pump)

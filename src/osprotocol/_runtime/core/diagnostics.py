@@ -19,7 +19,7 @@ from osprotocol.errors import ForeignAwaitError, NotAwaitedError, OSProtocolErro
 
 E = TypeVar("E", bound=OSProtocolError)
 
-_SIGNALS = 64
+_MAX_SWALLOWED_UNWINDS = 64
 """How often context operations raise `Unwind` in code that swallows it, before that code is abandoned.
 
 Nested cleanup blocks each receive the signal once without swallowing it, so the limit is generous.
@@ -65,7 +65,7 @@ class Diagnostics:
         self.error: OSProtocolError | None = None
         self.unawaited: dict[int, CallSite] = {}
         self.unread_rejections: dict[str, UnreadRejection] = {}
-        self.ignores_unwind, self._swallowed = False, 0
+        self.ignores_unwind, self._unwinds_raised = False, 0
 
     def record(self, error: E) -> E:
         """Remember an error unless there is an earlier one, and return it so that the caller can raise it.
@@ -76,14 +76,14 @@ class Diagnostics:
             self.error = error
         return error
 
-    def verdict(self, error: BaseException | None) -> BaseException | None:
+    def final_error(self, error: BaseException | None) -> BaseException | None:
         """Return the error with which the attempt ends, given what its code raised; None if the attempt succeeded.
 
         A misuse takes precedence over `error`. Returning with an operation that was never awaited is a misuse too.
         """
         if error is None and self.error is None and self.unawaited:
             _, last_call = self.unawaited.popitem()
-            self.error = not_awaited(last_call)
+            self.error = not_awaited_error(last_call)
         return self.error or error
 
     def note_rejection(self, rejection: UnreadRejection) -> None:
@@ -94,23 +94,23 @@ class Diagnostics:
         """Forget the rejection at a position, because the code has read it after all or has passed its next effect."""
         self.unread_rejections.pop(position, None)
 
-    def on_never_awaited(self, operation_hash: int) -> None:
+    def on_never_awaited(self, operation: int) -> None:
         """Record a misuse for an operation that was garbage-collected without having started.
 
         Code that is being unwound or was stopped is excused, because it had no chance to await the operation.
         """
-        call = self.unawaited.pop(operation_hash, None)
-        branch = self._scheduler.branch_here()
+        call = self.unawaited.pop(operation, None)
+        branch = self._scheduler.current_branch()
         is_excused = self._claim.is_over or (branch and (branch.is_stopped or branch.is_cleaning_up))
         if call is not None and not is_excused:
-            self.record(not_awaited(call))
+            self.record(not_awaited_error(call))
 
     def reject_operation(self) -> NoReturn:
         """Reject a new operation: raise `Unwind` if the attempt is over, or else a copy of the recorded misuse."""
         if self.error is not None and not self._claim.is_over:
             raise type(self.error)(*self.error.args)
-        self._swallowed += 1
-        self.ignores_unwind = self._swallowed >= _SIGNALS
+        self._unwinds_raised += 1
+        self.ignores_unwind = self._unwinds_raised >= _MAX_SWALLOWED_UNWINDS
         raise Unwind
 
     def on_foreign_await(self, coroutine: Any, awaited: Any) -> Exception | None:
@@ -131,7 +131,7 @@ class Diagnostics:
         return None
 
 
-def not_awaited(call: CallSite) -> NotAwaitedError:
+def not_awaited_error(call: CallSite) -> NotAwaitedError:
     """Return the error for a call that was never awaited."""
     name, _, _ = call
     return NotAwaitedError(name, location_of(call))

@@ -24,7 +24,7 @@ from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.phases import PARKED
 from osprotocol._runtime.signals import Unwind
 
-abandoned: set[Any] = set()
+abandoned_coroutines: set[Any] = set()
 """The coroutines that swallow every `Unwind`. They must never be closed, because that would resume their code."""
 
 
@@ -35,7 +35,7 @@ class Abandoned:
         yield self
 
 
-class Stall:
+class LoopUsage:
     """Which branch is occupying the event loop, and since when. The worker's watchdog thread reads this.
 
     Attributes:
@@ -53,7 +53,12 @@ class Stall:
 
 @types.coroutine
 def drive(
-    code: Any, branch: Branch, stall: Stall, eviction: Eviction, cancellation: Cancellation, diagnostics: Diagnostics
+    code: Any,
+    branch: Branch,
+    stall: LoopUsage,
+    eviction: Eviction,
+    cancellation: Cancellation,
+    diagnostics: Diagnostics,
 ) -> Generator[Any, Any, Any]:
     """Run a branch's coroutine to its end as `await` would, and report each suspension to the scheduler.
 
@@ -99,13 +104,13 @@ def drive(
             error = Unwind()
         elif is_cancelled:
             error = diagnostics.on_foreign_await(code, awaited) or error
-        if branch.is_foreign or is_cancelled:
+        if branch.is_in_foreign_await or is_cancelled:
             scheduler.set_awaits_foreign(branch, False)
 
 
 def _abandon(claim: Claim, coroutine: Any) -> None:
     """Keep a coroutine that cannot be unwound in memory forever, and log a warning. Its run continues without it."""
-    abandoned.add(coroutine)
+    abandoned_coroutines.add(coroutine)
     # Leak the coroutine, even at interpreter exit. Freeing it would close it, and so run the code that catches
     # everything.
     ctypes.pythonapi.Py_IncRef(ctypes.py_object(coroutine))

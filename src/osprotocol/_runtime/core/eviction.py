@@ -31,16 +31,16 @@ class Eviction:
     """Moves an attempt through its phases, and reports each change to the store and the worker.
 
     Attributes:
-        verdicts: the decisions about the run that the worker has begun and not committed: whether to accept a cancel
-            (``before_cancel``), and what to do about a timeout.
+        pending_verdicts: the decisions about the run that the worker has begun and not committed: whether to accept a
+            cancel (``before_cancel``), and what to do about a timeout.
         progress: None until `track_progress` is called. Its unsent reports are stored before the run is released.
     """
 
-    verdicts: frozenset[Literal["cancel", "timeout"]] = frozenset()
+    pending_verdicts: frozenset[Literal["cancel", "timeout"]] = frozenset()
     progress: MapProgress | None = None
     _pins = 0
     """The number of open `pinned` blocks."""
-    _linger: asyncio.TimerHandle | None = None
+    _linger_timer: asyncio.TimerHandle | None = None
     """The timer that parks the run; None unless the attempt is lingering."""
 
     def __init__(
@@ -61,18 +61,18 @@ class Eviction:
         self.progress = self.progress or MapProgress(self._write_buffer, self._cursor)
         return self.progress
 
-    def set_judging(self, subject: Literal["cancel", "timeout"], is_judging: bool) -> None:
+    def set_verdict_pending(self, subject: Literal["cancel", "timeout"], is_judging: bool) -> None:
         """Note that the worker begins or finishes deciding about the run's cancel or timeout."""
-        self.verdicts = self.verdicts | {subject} if is_judging else self.verdicts - {subject}
+        self.pending_verdicts = self.pending_verdicts | {subject} if is_judging else self.pending_verdicts - {subject}
 
     @property
     def is_ending(self) -> bool:
         """Whether a cancel or a timeout is under way."""
-        return bool(self.verdicts) or self._claim.state.cancel != "none"
+        return bool(self.pending_verdicts) or self._claim.state.cancel != "none"
 
     # ------------------------------------------------------------------ staying
 
-    def rest(self) -> None:
+    def linger_or_park(self) -> None:
         """Let the attempt linger, or park its run. Call this when no branch can run and nothing can be delivered.
 
         The run then waits for a person, a timer or another run.
@@ -89,15 +89,15 @@ class Eviction:
         may_linger = owner.linger_s > 0 and state.children_paused_at is None
         if barrier.holds & {"shutdown", "queue"}:
             self.park_now()
-        elif may_linger or self._keeps_cleanup():
+        elif may_linger or self._must_stay_for_cleanup():
             waits_for_others = self.scheduler.awaited_requests or state.open_requests or state.children_waiting
             # Report the wait to the store now, so that the run's status shows it while the attempt lingers.
             if claim.phase is Phase.EXECUTING and (waits_for_others or state.pause_at is not None):
                 claim.move("yield")
-                self._write_buffer.send(c.Yield(claim.epoch, claim.seen, wake_at, runnable=has_ready_work))
+                self._write_buffer.send(c.Yield(claim.epoch, claim.last_seen_event, wake_at, runnable=has_ready_work))
             # The timer gets an empty context, because a copy of the current one would keep the attempt alive.
-            if self._linger is None:
-                self._linger = owner.loop.call_later(owner.linger_s, self.park, context=Context())
+            if self._linger_timer is None:
+                self._linger_timer = owner.loop.call_later(owner.linger_s, self.park, context=Context())
                 owner.on_attempt_idle(claim)
         # Do not park a cleanup whose request is about to be rejected. The run would be claimed again at once, and
         # parked again, forever.
@@ -117,7 +117,7 @@ class Eviction:
         finally:
             self._pins -= 1
 
-    def _keeps_cleanup(self) -> bool:
+    def _must_stay_for_cleanup(self) -> bool:
         """Return whether the run must stay in memory, because it is pinned or its cleanup is waiting.
 
         If a cancelled run were parked while its cleanup waits for a timer or a step's limit, it would be claimed again
@@ -137,18 +137,18 @@ class Eviction:
         Pass `is_stored` if the store already shows the run as executing, so that no command is sent.
         """
         claim = self._claim
-        if self._linger is not None:
+        if self._linger_timer is not None:
             self._stop_lingering()
             claim.owner.on_attempt_active(claim)
         if claim.phase is Phase.AWAITING:
             claim.move("activate")
             if not is_stored:
-                self._write_buffer.send(c.Activate(claim.epoch, claim.seen))
+                self._write_buffer.send(c.Activate(claim.epoch, claim.last_seen_event))
 
     def _stop_lingering(self) -> None:
-        if self._linger is not None:
-            self._linger.cancel()
-            self._linger = None
+        if self._linger_timer is not None:
+            self._linger_timer.cancel()
+            self._linger_timer = None
 
     # ------------------------------------------------------------------ leaving
 
@@ -158,7 +158,7 @@ class Eviction:
         A worker claims the run again when there is work for it.
         """
         claim, scheduler = self._claim, self.scheduler
-        if self._keeps_cleanup():
+        if self._must_stay_for_cleanup():
             return
         self._stop_lingering()
         if claim.is_over or claim.phase is Phase.WARM or not self.pending_work.is_idle or not self._cursor.is_over:
@@ -169,13 +169,13 @@ class Eviction:
             self.park_now()
             return
         claim.move("park")
-        scheduler.moved.clear()
-        self._send_last(self._release())
+        scheduler.suspended_code_by_branch.clear()
+        self._send_last(self._release_command())
         self._stop_timers()
 
     def _warn_of_timers(self) -> None:
         """Warn of each wait inside `asyncio.timeout` or `asyncio.wait_for`, whose timer cannot wake a parked run."""
-        code_by_branch = self.scheduler.moved
+        code_by_branch = self.scheduler.suspended_code_by_branch
         coroutines: list[Any] = [code for branch, code in code_by_branch.items() if branch.group is None or branch.code]
         for branch in code_by_branch:
             coroutines += () if branch.hosted is None else (task.get_coro() for task in branch.hosted.tasks)
@@ -189,15 +189,15 @@ class Eviction:
         If the code can continue, the run is claimable as soon as nothing holds it. With `keeps_place`, workers claim it
         before newer runs.
         """
-        self.leave(self._release()._replace(keeps_place=True) if keeps_place else self._release())
+        self.leave(self._release_command()._replace(keeps_place=True) if keeps_place else self._release_command())
 
-    def _release(self) -> c.Yield:
+    def _release_command(self) -> c.Yield:
         """Return the command that releases the run, and says when it must be claimed again."""
         claim, pending_work = self._claim, self.pending_work
         can_continue = pending_work.can_continue
         return c.Yield(
             claim.epoch,
-            claim.seen,
+            claim.last_seen_event,
             None if can_continue else pending_work.wake_at,
             release=True,
             runnable=can_continue,

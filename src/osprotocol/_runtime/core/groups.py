@@ -1,8 +1,9 @@
 """Stops the other branches of a gather, a map or a race, after one branch has failed or won.
 
-`stop` ends the waits of those branches at once, but lets their running steps finish. `cancellable` wraps each operation
-of a branch's code, and turns the stop into exactly one `CancelledError`, after which the code may run its cleanup. An
-operation that is already part of a cleanup, such as a step in a `finally` block, is *shielded* and continues.
+`stop_group` ends the waits of those branches at once, but lets their running steps finish. `cancellable` wraps each
+operation of a branch's code, and turns the stop into exactly one `CancelledError`, after which the code may run its
+cleanup. An operation that is already part of a cleanup, such as a step in a `finally` block, is *shielded* and
+continues.
 
 Where the code is gets read from its frames (`_introspection/cleanup.py`). These rules differ between releases, and a
 replay has to stop each branch as its first pass did. So several functions check which release recorded the stop.
@@ -18,15 +19,15 @@ from typing import Any
 from osprotocol._introspection.cleanup import handles_cancel, is_before_finally, is_in_cleanup, is_in_handler
 from osprotocol._introspection.stacks import frames_of, frames_of_branch
 from osprotocol._lifecycle.formats import FINISHED_WORK, STABLE_REPLAY, STOPPED_WORK
-from osprotocol._lifecycle.positions import after, host_of
+from osprotocol._lifecycle.positions import host_of, next_position
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, BranchGroup, Join, StopEffect
-from osprotocol._runtime.core.cancellation import STOPPED
+from osprotocol._runtime.core.cancellation import BRANCH_STOPPED_MESSAGE
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._runtime.stored.markers import FinishingStep, ResolvedClauses
 
 
-def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> None:
+def stop_group(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> None:
     """Stop the branches of a group. Their waits end now, and their running steps finish first.
 
     In a race, the losers' steps that execute in processes are stopped instead.
@@ -39,7 +40,7 @@ def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> No
     group.note_stop(cleans_up=_cleans_up(attempt, group))
     branches: Iterable[Branch] = list(attempt.scheduler.branches.values()) if only is None else (only,)
     for branch in branches:
-        branch.note_stop(partial(_judge_stop, attempt))
+        branch.note_stop(partial(_stop_effect_for, attempt))
         if attempt.sagas is not None and branch.is_stopped:
             _keep_step_through_crash(attempt, branch)
         # A branch that waits for a nested group continues when that group's branches have ended.
@@ -49,16 +50,16 @@ def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> No
         attempt.worker.processes.stop_losers()
 
 
-def _judge_stop(attempt: Attempt, branch: Branch) -> StopEffect:
+def _stop_effect_for(attempt: Attempt, branch: Branch) -> StopEffect:
     """Return whether a stopped branch's operation continues, and whether its code has to receive the cancel.
 
     The answer depends on what the surrounding `except` clauses catch. Releases up to 0.5.0 judged a clause by the
     spelling of its class name, instead of resolving the name, and the stops that they recorded replay in that way.
     Where the two methods disagree about a new stop, a marker records that the names were resolved.
     """
-    resolved = _read_blocks(branch, by_spelling=False)
-    spelled = _read_blocks(branch, by_spelling=True)
-    if resolved == spelled or attempt.claim.is_over or _is_spelled_in_journal(attempt, branch.position):
+    resolved = _stop_effect_from_frames(branch, by_spelling=False)
+    spelled = _stop_effect_from_frames(branch, by_spelling=True)
+    if resolved == spelled or attempt.claim.is_over or _was_stopped_by_spelling(attempt, branch.position):
         return spelled
     attempt.write_buffer.require_format(FINISHED_WORK)
     # The format is not enough, because the records that a retry inherits have none.
@@ -66,7 +67,7 @@ def _judge_stop(attempt: Attempt, branch: Branch) -> StopEffect:
     return resolved
 
 
-def _read_blocks(branch: Branch, *, by_spelling: bool) -> StopEffect:
+def _stop_effect_from_frames(branch: Branch, *, by_spelling: bool) -> StopEffect:
     """Return the effect of a stop, according to the `try` and `with` blocks in which a branch's code is suspended."""
     frames = list(frames_of(branch.code))
     # In a `try` block that has a `finally` block, a step that was already called returns its result, as it did in
@@ -76,7 +77,7 @@ def _read_blocks(branch: Branch, *, by_spelling: bool) -> StopEffect:
     return StopEffect(is_shielded=False, handles_cancel=handles_cancel(branch.code, by_spelling=by_spelling))
 
 
-def _is_spelled_in_journal(attempt: Attempt, position: str) -> bool:
+def _was_stopped_by_spelling(attempt: Attempt, position: str) -> bool:
     """Return whether the stop at a position is being replayed, and was recorded by a release up to 0.5.0."""
     history, cause = attempt.history, attempt.cursor.last_delivered
     is_replayed = not attempt.journal.has_new_outcome and history.has_passed(position)
@@ -93,7 +94,7 @@ def _end_wait(attempt: Attempt, branch: Branch) -> None:
     wait, position = branch.wait, branch.position
     if branch.hosted is not None:
         branch.hosted.stop()
-    elif branch.is_foreign:
+    elif branch.is_in_foreign_await:
         attempt.cancellation.cancel_foreign_await(branch)
     elif wait is not None and position in attempt.cancellation.draining:
         if branch.has_lost:
@@ -138,7 +139,7 @@ def _cleans_up(attempt: Attempt, group: BranchGroup) -> bool:
     is_old_stop = (
         cause is not None and is_cause_in_group and cause.format < STABLE_REPLAY and not attempt.journal.has_new_outcome
     )
-    return not (is_old_stop or history.has_passed(after(group.position)))
+    return not (is_old_stop or history.has_passed(next_position(group.position)))
 
 
 def _may_begin(attempt: Attempt, branch: Branch) -> bool:
@@ -152,7 +153,7 @@ def _may_begin(attempt: Attempt, branch: Branch) -> bool:
         return True  # The branch received its step's failure instead of a cancel, and may be compensating for it.
     # Releases up to 0.4.0 also began the remaining steps of the `try` block. Replay those that they recorded. Otherwise
     # skip the step, and keep their workers from the run.
-    has_begun = after(branch.position) in attempt.history.recorded
+    has_begun = next_position(branch.position) in attempt.history.recorded
     if not has_begun:
         attempt.write_buffer.require_format(STOPPED_WORK)
     return has_begun
@@ -180,14 +181,14 @@ async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Co
         if not branch.handles_cancel:
             raise
         attempt.cancellation.begin_cleanup(branch)
-        raise asyncio.CancelledError(STOPPED) from error
+        raise asyncio.CancelledError(BRANCH_STOPPED_MESSAGE) from error
     else:
         if not branch.handles_cancel:
-            if attempt.cursor.continuing and attempt.cursor.is_left_behind(branch.position):
+            if attempt.cursor.continue_positions and attempt.cursor.is_beside_continue(branch.position):
                 text = f"a branch got the result of {name} after another had called ctx.continue_with"
                 advice = "handle calls and messages in one loop, and end the chapter there"
                 consequence = f"chapter {attempt.history.chapter + 1} lacks what it did with it"
                 attempt.claim.warn_once(f"{text}, so {consequence}; {advice}")
             return value
     attempt.cancellation.begin_cleanup(branch)
-    raise asyncio.CancelledError(STOPPED)
+    raise asyncio.CancelledError(BRANCH_STOPPED_MESSAGE)

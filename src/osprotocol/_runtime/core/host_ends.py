@@ -24,7 +24,7 @@ from osprotocol._runtime.stored.markers import Cleanup
 
 
 @dataclass
-class _Span:
+class _EventSpan:
     """The part of the journal that an operation or a group covers.
 
     Attributes:
@@ -41,7 +41,7 @@ class _Span:
         return self.first < event.number or self.started_at < event.at
 
 
-class _Operation(NamedTuple):
+class _OperationKey(NamedTuple):
     """A position, split so that the operations of a branch sort in the order of their calls."""
 
     branch: str  # The position without its last number.
@@ -52,7 +52,7 @@ class _Bounds(NamedTuple):
     """The records between which hosted code had ended."""
 
     last_own: int  # The number of the last event of the hosted code's operations; 0 if it has none.
-    following: _Span  # The span of the next operation after the `ctx.host`.
+    following: _EventSpan  # The span of the next operation after the `ctx.host`.
 
 
 class HostEnds:
@@ -64,11 +64,11 @@ class HostEnds:
         self._bounds_by_host: dict[HostedCode, _Bounds] = {}
         # The running hosted code that no group stopped in an earlier pass, with the number of its last event.
         self._last_event_by_unstopped: dict[HostedCode, int] = {}
-        self._span_by_operation: dict[_Operation, _Span] = {}
+        self._span_by_operation: dict[_OperationKey, _EventSpan] = {}
         for position, record in cursor.history.recorded.items():
             first, last = record.start_record.number, record.last.number
             for operation in _levels_of(position):
-                span = self._span_by_operation.setdefault(operation, _Span(first, last, record.started_at))
+                span = self._span_by_operation.setdefault(operation, _EventSpan(first, last, record.started_at))
                 span.first = min(span.first, first)
                 span.last = max(span.last, last)
                 span.started_at = min(span.started_at, record.started_at)
@@ -78,18 +78,18 @@ class HostEnds:
         """Note that hosted code begins in the `ctx.host` at a position."""
         host_span = self._span_by_operation.get(next(_levels_of(position)))
         last_event = 0 if host_span is None else host_span.last
-        following = self._span_behind(position)
+        following = self._span_after(position)
         if following is not None:
             self._bounds_by_host[hosted] = _Bounds(last_event, following)
         if not self._cursor.history.markers.has(position, Cleanup()):
             self._last_event_by_unstopped[hosted] = last_event
-        self._tell_cursor()
+        self._update_cursor()
 
-    def _tell_cursor(self) -> None:
+    def _update_cursor(self) -> None:
         """Turn the replay's fast path off while any hosted code is tracked, because that path skips these checks."""
         self._cursor.set_awaits_hosts(bool(self._bounds_by_host or self._last_event_by_unstopped))
 
-    def _span_behind(self, position: str) -> _Span | None:
+    def _span_after(self, position: str) -> _EventSpan | None:
         """Return the span of the next recorded operation after a position; None if there is none.
 
         If the position is the last of its branch, the search continues after each group around it.
@@ -104,7 +104,7 @@ class HostEnds:
         """Note that hosted code has ended."""
         self._bounds_by_host.pop(hosted, None)
         self._last_event_by_unstopped.pop(hosted, None)
-        self._tell_cursor()
+        self._update_cursor()
 
     def let_catch_up(self) -> bool:
         """Give hosted code a few loop iterations in which to end, and return whether the replay has to wait for that.
@@ -131,13 +131,13 @@ class HostEnds:
         """Return whether the hosted code with these bounds had ended before the next record to be replayed."""
         last_own, following = bounds.last_own, bounds.following
         if self._cursor.next_position == CANCEL:
-            return max(last_own, following.first) < self._cursor.history.cancel.event
+            return max(last_own, following.first) < self._cursor.history.cancel.event_number
         expected = self._cursor.expected
         return expected is not None and last_own < expected.last.number and following.began_before(expected.last)
 
 
-def _levels_of(position: str) -> Iterator[_Operation]:
+def _levels_of(position: str) -> Iterator[_OperationKey]:
     """Yield the operation at a position, and then each group around it, innermost first."""
     for level in (position, *groups_around(position)):
         branch, _, number = level.rpartition(".")
-        yield _Operation(branch, int(number))
+        yield _OperationKey(branch, int(number))

@@ -1,9 +1,9 @@
 """An attempt's access to its run's journal: reading events, replaying outcomes and appending records.
 
 The worker loads the stored events into the `History` before the code starts, and later events arrive through
-`Journal.apply`. An operation then either replays its recorded outcome (`Journal.replayed`), or executes and records a
-new one (`Journal.conclude`, `Journal.deliver`). New outcomes reach the code in the order of their records, because a
-replay will deliver them in that order.
+`Journal.apply`. An operation then either replays its recorded outcome (`Journal.try_replay`), or executes and records a
+new one (`Journal.record_outcome`, `Journal.deliver`). New outcomes reach the code in the order of their records,
+because a replay will deliver them in that order.
 
 This module also stops a run, and asks a person, if its journal is damaged or has grown too long.
 """
@@ -30,7 +30,7 @@ from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.reader import JournalReader
 from osprotocol._runtime.signals import Unwind
-from osprotocol._runtime.stored.events import ANSWERS, NEAR_LIMIT, PATCH, THREADS, TIMER_SHIFTS
+from osprotocol._runtime.stored.events import ANSWER_EVENTS, NEAR_LIMIT, PATCH, THREAD_EVENTS, TIMER_SHIFTS
 from osprotocol._runtime.stored.markers import Marker
 from osprotocol._store.transaction import Change
 from osprotocol._values.json import encode
@@ -43,19 +43,19 @@ class Journal:
     """Keeps what the code has seen consistent with what the store has recorded.
 
     Attributes:
-        last: the newest event that the attempt has received.
-        unread: the events that were committed after the claim, while the attempt was still loading.
+        last_event: the newest event that the attempt has received.
+        unread_events: the events that were committed after the claim, while the attempt was still loading.
         has_new_outcome: this attempt has produced an outcome, and not only replayed recorded ones.
     """
 
-    last: Event | None = None
-    unread: tuple[Event, ...] = ()
+    last_event: Event | None = None
+    unread_events: tuple[Event, ...] = ()
     has_new_outcome = _has_recorded = _is_limit_noted = False
     # The timers already account for this total pause time, and for this last event that skipped retry delays.
     _paused_us = 0
     _delays_skipped: Event | None = None
     _slice_ends_s: float | None = None
-    """The loop time at which `replayed` next lets other tasks run; None until a time slice begins."""
+    """The loop time at which `try_replay` next lets other tasks run; None until a time slice begins."""
     _on_step_woken: Callable[[Event], None] | None = None
 
     def __init__(
@@ -74,15 +74,15 @@ class Journal:
     def load(self, reader: JournalReader, events: list[Event]) -> None:
         """Add a page of stored events to the history, before the code starts. All pages need the same reader."""
         reader.read(events)
-        self.last = events[-1]
+        self.last_event = events[-1]
         self._paused_us = self.claim.state.paused_us
-        self._delays_skipped = self.history.shifts.skipped
+        self._delays_skipped = self.history.timer_shifts.skip_event
 
     def keep_unread(self, events: Iterable[Event]) -> None:
         """Keep events that arrive while the attempt is loading, for the worker to apply afterward."""
-        self.unread += tuple(events)
+        self.unread_events += tuple(events)
 
-    def listen_for_turns(self, on_step_woken: Callable[[Event], None]) -> None:
+    def listen_for_step_wakeups(self, on_step_woken: Callable[[Event], None]) -> None:
         """Register the function to call when a step that is queued under its limit is woken."""
         self._on_step_woken = on_step_woken
 
@@ -92,23 +92,25 @@ class Journal:
         Returns:
             Whether the timers have to be recalculated, because a pause has ended or retry delays were skipped.
         """
-        history, (state, events), self.unread = self.history, changes[self.claim.key], ()
+        history, (state, events), self.unread_events = self.history, changes[self.claim.key], ()
         history.counts.add(events)
         for event in events:
-            self.last = event
+            self.last_event = event
             if event.type in TIMER_SHIFTS:
                 history.note_shift(event)
-            elif event.type in THREADS:
+            elif event.type in THREAD_EVENTS:
                 history.note_thread(event)
             elif event.type == STEP_WOKEN and self._on_step_woken is not None:
                 self._on_step_woken(event)
-            elif event.type in ANSWERS and (handler := self._scheduler.answers.get(history.note_answer(event) or "")):
+            elif event.type in ANSWER_EVENTS and (
+                handler := self._scheduler.answer_handlers.get(history.note_answer(event) or "")
+            ):
                 with suppress(Unwind):  # The handler may stop the run.
                     handler(changes)
-        if state.paused_us == self._paused_us and history.shifts.skipped == self._delays_skipped:
+        if state.paused_us == self._paused_us and history.timer_shifts.skip_event == self._delays_skipped:
             return False
         self._paused_us = state.paused_us
-        self._delays_skipped = history.shifts.skipped
+        self._delays_skipped = history.timer_shifts.skip_event
         return True
 
     def read(self, query: Callable[..., T], *arguments: Any) -> T:
@@ -127,7 +129,7 @@ class Journal:
         """Release the run after a failed read. If the data is damaged, stop the run and ask a person instead."""
         if isinstance(error, CorruptDatabaseError):
             problem = f"A record that this run needs is damaged ({error}), so it was stopped"
-            self._attend(f"{problem}. Cancel it, or restore a backup.", {"reason": "damaged"})
+            self._stop_for_attention(f"{problem}. Cancel it, or restore a backup.", {"reason": "damaged"})
         else:
             self.claim.lose(error)
 
@@ -154,14 +156,14 @@ class Journal:
         # A branch whose next operation is recorded has run this code before.
         return branch is None or f"{branch.prefix}{branch.count + 1}" not in self.history.recorded
 
-    def replayed(self, branch: Branch, position: str) -> bool:
+    def try_replay(self, branch: Branch, position: str) -> bool:
         """Consume the recorded outcome at a position without suspending the branch, if possible.
 
         This is the fast path of a replay. It applies if the outcome is the next one, no other branch can run, and the
         time slice is not used up.
 
         Returns:
-            Whether the outcome was consumed. If not, the caller has to wait for it with `Scheduler.outcome`.
+            Whether the outcome was consumed. If not, the caller has to wait for it with `Scheduler.wait_for_outcome`.
         """
         cursor, scheduler = self.cursor, self._scheduler
         if scheduler.runnable != 1 or scheduler.deliveries or "spreading" in self._barrier.holds:
@@ -200,7 +202,7 @@ class Journal:
         self._has_recorded = True
         return self.write_buffer.append(entry, critical, is_seen)
 
-    async def conclude(self, branch: Branch, entry: c.Entry) -> None:
+    async def record_outcome(self, branch: Branch, entry: c.Entry) -> None:
         """Record the outcome of a branch's operation, and return when it is that outcome's turn to be delivered."""
         scheduler, barrier = self._scheduler, self._barrier
         # The branch may continue at once if it is the only one running, no earlier outcome is queued, and no hold
@@ -212,8 +214,8 @@ class Journal:
         if not is_next:
             scheduler.queue(wait := Wait(), None)
             assert entry.position is not None
-            with branch.failing(entry.type == "step.failed"):
-                await scheduler.outcome(branch, entry.position, wait)
+            with branch.undelivered_failure(entry.type == "step.failed"):
+                await scheduler.wait_for_outcome(branch, entry.position, wait)
             self.write_buffer.mark_seen(commit_number)
 
     def deliver(self, wait: Wait, value: Any, entry: c.Entry | None = None) -> None:
@@ -267,12 +269,12 @@ class Journal:
             Unwind: the run was stopped.
         """
         claim, max_events = self.claim, limits.EVENTS_PER_RUN
-        length, advice = claim.state.length - self.history.counts.exempt_from_limit, "ctx.continue_with(...)"
+        length, advice = claim.state.chapter_length - self.history.counts.exempt_from_limit, "ctx.continue_with(...)"
         # A cleanup may exceed the limit, because it has a deadline.
         if length >= max_events and claim.state.cancel == "none":
             text = f"The run was stopped because its journal has {length} events, over the limit EVENTS_PER_RUN"
             advice = f"Cancel the run, and split its work into child runs, or into chapters with {advice}."
-            self._attend(f"{text} = {max_events}. {advice}", {"reason": "limit", "limit": "EVENTS_PER_RUN"})
+            self._stop_for_attention(f"{text} = {max_events}. {advice}", {"reason": "limit", "limit": "EVENTS_PER_RUN"})
             raise Unwind
         if length >= max_events * 4 // 5 and not (self._is_limit_noted or self.history.counts[NEAR_LIMIT]):
             self._is_limit_noted = True
@@ -280,7 +282,7 @@ class Journal:
             advice = f"move part of its work to child runs, or call {advice}"
             claim.log("warning", f"this run has {length} events and stops at EVENTS_PER_RUN = {max_events}; {advice}")
 
-    def _attend(self, prompt: str, payload: dict[str, Any]) -> None:
+    def _stop_for_attention(self, prompt: str, payload: dict[str, Any]) -> None:
         """Stop the run with an attention request for a person, and unwind its code."""
         self.write_buffer.transact(partial(open_attention_request, self.claim, prompt, encode(payload)))
         self.eviction.leave(None)

@@ -16,9 +16,9 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 
-_PAUSE_US = US_PER_S // 4
+_MIN_INTERVAL_US = US_PER_S // 4
 """The shortest interval between two throttled reports."""
-_SHARE = 100
+_INTERVAL_DIVISOR = 100
 """The interval between reports is at least the elapsed time divided by this number: 36 seconds after an hour. That
 keeps the number of reports small, however long a map takes."""
 _UNTHROTTLED_EVENTS = 100
@@ -41,21 +41,21 @@ class MapProgress:
         self._write_buffer, self._claim, self._cursor = write_buffer, write_buffer.claim, cursor
         self._clock = write_buffer.claim.owner.clock
         # The number of running maps, and the totals of all items since the first of these maps began.
-        self._maps = self._total = self._done = 0
+        self._running_maps = self._total = self._done = 0
         self._began_at = 0
         # The timer for the next report of the maps. It is set only while there are finished items to report.
-        self._timer: Timer | None = None
+        self._map_timer: Timer | None = None
         self._is_reported = False
-        self._is_replaced = False
+        self._is_disabled = False
         self._created_at = self._clock.now()
-        self._reports = 0
+        self._step_report_count = 0
         # The last report of a step that is not stored yet, and the timer that will store it.
-        self._pending: Progress | None = None
-        self._throttle: asyncio.TimerHandle | None = None
+        self._pending_step_report: Progress | None = None
+        self._step_timer: asyncio.TimerHandle | None = None
 
-    def replace(self) -> None:
+    def disable(self) -> None:
         """Stop deriving progress from maps and steps, because the workflow's code reports its own."""
-        self._is_replaced = True
+        self._is_disabled = True
 
     def store(self, current: int, total: int, message: str | None) -> None:
         """Store the run's progress without throttling, unless the attempt is over."""
@@ -63,16 +63,16 @@ class MapProgress:
             text = None if message is None else str(message)[: limits.TEXT_CHARACTERS]
             self._write_buffer.send(c.SetProgress(self._claim.epoch, int(current), int(total), text))
 
-    def begin(self, items: int) -> None:
+    def begin_map(self, items: int) -> None:
         """Add a map with this many items. The counts start again from zero if no other map is running."""
-        if not self._maps:
+        if not self._running_maps:
             self._total = self._done = 0
             self._began_at, self._is_reported = self._clock.now(), False
-            self.flush_report()
-        self._maps += 1
+            self.flush_step_report()
+        self._running_maps += 1
         self._total += items
 
-    def count(self) -> None:
+    def count_item(self) -> None:
         """Count a finished item, and schedule a report.
 
         Replayed items cause no report, and items that end because the run is unwound are not counted.
@@ -80,57 +80,59 @@ class MapProgress:
         if self._claim.is_over:
             return
         self._done += 1
-        if self._timer is None and not self._is_replaced and self._cursor.is_over:
+        if self._map_timer is None and not self._is_disabled and self._cursor.is_over:
             now = self._clock.now()
-            self._timer = self._clock.call_at(now + max(_PAUSE_US, (now - self._began_at) // _SHARE), self.flush)
+            self._map_timer = self._clock.call_at(
+                now + max(_MIN_INTERVAL_US, (now - self._began_at) // _INTERVAL_DIVISOR), self.flush
+            )
 
-    def end(self) -> None:
+    def end_map(self) -> None:
         """Remove a map that has ended. After the last map, store the final count if an earlier count was stored.
 
         So maps that finish before their first report is due never report anything.
         """
-        self._maps -= 1
-        if self._maps:
+        self._running_maps -= 1
+        if self._running_maps:
             return
         state = self._claim.state  # An earlier attempt may have stored a count for the same maps.
         if self._is_reported or (state.progress_total == self._total and state.progress_current < self._done):
             self.flush()
-        self._disarm()
+        self._cancel_map_timer()
 
     def step_reported(self, progress: Progress) -> None:
         """Use a step's report as the run's progress, unless a map is running or the workflow reports its own."""
-        if self._is_replaced or self._maps:
+        if self._is_disabled or self._running_maps:
             return
-        self._pending = progress
-        self._reports += 1
-        if max(self._claim.state.event, self._reports) < _UNTHROTTLED_EVENTS:
-            self.flush_report()
-        elif self._throttle is None:
+        self._pending_step_report = progress
+        self._step_report_count += 1
+        if max(self._claim.state.event, self._step_report_count) < _UNTHROTTLED_EVENTS:
+            self.flush_step_report()
+        elif self._step_timer is None:
             # Use the event loop's real time, because a timer of the engine's clock would make a test's virtual clock
             # jump.
-            interval_us = max(_PAUSE_US, (self._clock.now() - self._created_at) // _SHARE)
-            self._throttle = self._claim.owner.loop.call_later(interval_us / US_PER_S, self.flush_report)
+            interval_us = max(_MIN_INTERVAL_US, (self._clock.now() - self._created_at) // _INTERVAL_DIVISOR)
+            self._step_timer = self._claim.owner.loop.call_later(interval_us / US_PER_S, self.flush_step_report)
 
-    def flush_report(self) -> None:
+    def flush_step_report(self) -> None:
         """Store the last report of a step, if throttling has delayed it."""
-        progress, self._pending = self._pending, None
-        if self._throttle is not None:
-            self._throttle.cancel()
-            self._throttle = None
-        if progress is not None and not self._is_replaced:
+        progress, self._pending_step_report = self._pending_step_report, None
+        if self._step_timer is not None:
+            self._step_timer.cancel()
+            self._step_timer = None
+        if progress is not None and not self._is_disabled:
             self.store(*progress)
 
     def flush(self) -> None:
         """Store all pending progress now, of steps and of maps."""
-        self.flush_report()
-        if self._timer is None:
+        self.flush_step_report()
+        if self._map_timer is None:
             return
-        self._disarm()
-        if not self._is_replaced:
+        self._cancel_map_timer()
+        if not self._is_disabled:
             self._is_reported = True
             self.store(self._done, self._total, None)
 
-    def _disarm(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
+    def _cancel_map_timer(self) -> None:
+        if self._map_timer is not None:
+            self._map_timer.cancel()
+            self._map_timer = None

@@ -26,7 +26,7 @@ from osprotocol._runtime.core.start_barrier import StartBarrier
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._store.transaction import Operation
 
-_BATCH_SIZE = 200
+_MAX_BATCH_SIZE = 200
 """At most this many outcomes are recorded before they are delivered, because a late worker may find thousands."""
 
 
@@ -92,11 +92,11 @@ class OutcomeQueue:
         self._timers: list[_Item] = []
         self._arrived: list[_Item] = []
         # The waits of branches that already have an outcome, and only wait for their turn to record it.
-        self._steps: set[Wait] = set()
+        self._turn_waits: set[Wait] = set()
         # The waits for child runs that have lost a race, each with that race.
-        self._withdrawn: dict[Wait, BranchGroup | None] = {}
+        self._race_by_withdrawn_wait: dict[Wait, BranchGroup | None] = {}
         self._alarm: _Alarm | None = None
-        # Every outcome that was stored up to this instant is known to this process; see `_must_check`.
+        # Every outcome that was stored up to this instant is known to this process; see `_must_check_store`.
         self._checked_at = 0
 
     # ----------------------------------------------------------------------- adding
@@ -104,7 +104,7 @@ class OutcomeQueue:
     def add(self, moment: Moment, branch: Branch, wait: Wait, entry: c.Entry | None, value: Any) -> None:
         """Add an outcome that a branch waits for. On delivery, `entry` is recorded and `wait` receives `value`."""
         # The end of a withdrawn child run sorts first, because its time must not affect the race.
-        moment = Moment(0, is_early=True) if wait in self._withdrawn else moment
+        moment = Moment(0, is_early=True) if wait in self._race_by_withdrawn_wait else moment
         heapq.heappush(self._arrived, _Item(moment, next(self._numbers), branch, wait, entry, value))
 
     def add_timer(
@@ -133,22 +133,22 @@ class OutcomeQueue:
         item = _Item(Moment(until, event), next(self._numbers), branch, wait, entry, None, until, paused_us, is_retry)
         heapq.heappush(self._timers, self._shifted(item))
 
-    def shift(self) -> None:
+    def shift_timers(self) -> None:
         """Recalculate when the timers end, after a pause has ended or retry delays were skipped."""
         # A sorted list is a valid heap.
         self._timers = sorted(map(self._shifted, self._timers))
 
     def _shifted(self, timer: _Item) -> _Item:
         """Return a timer with its end adjusted for pauses and skipped delays, and store that end in its wait."""
-        shifts, until, paused_us = self._journal.history.shifts, timer.until, timer.paused_us
+        shifts, until, paused_us = self._journal.history.timer_shifts, timer.until, timer.paused_us
         ends_at = until + self._claim.state.paused_us - paused_us
         for paused_at, resumed_at in reversed(shifts.pauses):
             if ends_at <= resumed_at:  # The timer was already due before this pause, so the pause does not postpone it.
                 ends_at = max(until, ends_at - (resumed_at - paused_at))
         # A skip ends only the retry delays that had begun before it.
-        if timer.is_retry and shifts.skipped is not None and shifts.skipped.number >= timer.moment.event:
-            ends_at = min(ends_at, shifts.skipped.at)
-        timer.wait.expect_at(ends_at)
+        if timer.is_retry and shifts.skip_event is not None and shifts.skip_event.number >= timer.moment.event:
+            ends_at = min(ends_at, shifts.skip_event.at)
+        timer.wait.set_due_at(ends_at)
         return timer if ends_at == timer.moment.at else timer._replace(moment=timer.moment._replace(at=ends_at))
 
     def withdraw(self, branch: Branch, wait: Wait) -> None:
@@ -156,7 +156,7 @@ class OutcomeQueue:
 
         The race still waits for the child run to end, but the time of that end does not affect the order.
         """
-        self._withdrawn[wait] = branch.race
+        self._race_by_withdrawn_wait[wait] = branch.race
         for item in [item for item in self._arrived if item.wait is wait]:
             self._arrived.remove(item)
             heapq.heapify(self._arrived)
@@ -168,52 +168,52 @@ class OutcomeQueue:
         If the wait is interrupted, the step's `outcome` is added to the journal as a late outcome.
         """
         # Nothing can precede the step if no answer is awaited, no read is in flight and no item is due.
-        if not (self._scheduler.answers or self._scheduler.pending_lookups or self._next()):
+        if not (self._scheduler.answer_handlers or self._scheduler.pending_lookups or self._next_due()):
             return
         # In a race that lags, the step counts as having ended earlier by that lag.
-        event = race.event if race.lag else self._claim.seen + 1
+        event = race.event if race.lag else self._claim.last_seen_event + 1
         try:
-            await self._await(Moment(self._clock.now() - race.lag, event), branch)
+            await self._wait_for_turn(Moment(self._clock.now() - race.lag, event), branch)
         except BaseException:
             self._journal.write_buffer.record_late(outcome)
             raise
 
-    async def await_old_turn(self, branch: Branch, outcome: Event) -> None:
+    async def await_original_turn(self, branch: Branch, outcome: Event) -> None:
         """Suspend a branch that reuses an outcome in a retry, until the outcomes that preceded it are delivered.
 
         The order matters only for a branch that runs the user's code or is in a race, so other branches do not wait.
         """
         if branch.code is not None or branch.race is not None:
-            await self._await(Moment(outcome.at, outcome.number, is_early=True), branch)
+            await self._wait_for_turn(Moment(outcome.at, outcome.number, is_early=True), branch)
 
-    async def _await(self, moment: Moment, branch: Branch) -> None:
+    async def _wait_for_turn(self, moment: Moment, branch: Branch) -> None:
         """Suspend a branch until everything that happened before a moment has been delivered."""
         wait = Wait()
         self.add(moment, branch, wait, None, None)
-        self._steps.add(wait)
+        self._turn_waits.add(wait)
         try:
             # If the branch loses the race meanwhile, its outcome is still recorded.
             with contextlib.suppress(BranchStopped):
                 await self._scheduler.wait_on(branch, wait, is_busy=True)
         finally:
-            self._steps.discard(wait)
+            self._turn_waits.discard(wait)
 
     # ------------------------------------------------------------------ delivering
 
     @property
     def has_arrived(self) -> bool:
         """Whether an outcome other than a timer is waiting to be delivered."""
-        return _first(self._arrived) is not None
+        return _peek(self._arrived) is not None
 
     @property
     def wake_at(self) -> int | None:
         """When the earliest timer ends; None if there is no timer."""
-        timer = _first(self._timers)
+        timer = _peek(self._timers)
         return None if timer is None else timer.moment.at
 
-    def _next(self) -> _Item | None:
+    def _next_due(self) -> _Item | None:
         """Return the earliest item that is due, without removing it; None if no item is due."""
-        arrived, timer = _first(self._arrived), _first(self._timers) if self._timers else None
+        arrived, timer = _peek(self._arrived), _peek(self._timers) if self._timers else None
         if timer is None or timer.moment.at > self._clock.now():
             return arrived
         return timer if arrived is None else min(arrived, timer)
@@ -225,20 +225,22 @@ class OutcomeQueue:
         timer.
         """
         has_delivered = False
-        if self._barrier.is_paused and not self._steps:
+        if self._barrier.is_paused and not self._turn_waits:
             # A paused run gets no outcomes, unless a finished step has to be recorded after those that preceded it.
             return False
-        remaining = _BATCH_SIZE
+        remaining = _MAX_BATCH_SIZE
         # A read that is still in flight may produce an earlier outcome.
-        while not self._scheduler.pending_lookups and (item := self._next()) is not None:
+        while not self._scheduler.pending_lookups and (item := self._next_due()) is not None:
             race = item.branch.race
             # An outcome in a race is delivered alone, and only once no earlier outcome can still turn up.
-            if race is not None and (has_delivered or self._must_check(item) or self._must_wait(item, race)):
+            if race is not None and (
+                has_delivered or self._must_check_store(item) or self._must_wait_for_lag(item, race)
+            ):
                 return has_delivered
             heapq.heappop(self._arrived if self._arrived and self._arrived[0] is item else self._timers)
             self._deliver(item, race)
             has_delivered, remaining = True, remaining - 1
-            if race is not None or item.wait in self._steps or self._claim.is_over or not remaining:
+            if race is not None or item.wait in self._turn_waits or self._claim.is_over or not remaining:
                 return True
         if self._timers or self._alarm:
             self._set_alarm(None if self._scheduler.pending_lookups else self.wake_at)
@@ -246,10 +248,10 @@ class OutcomeQueue:
 
     def _deliver(self, item: _Item, race: BranchGroup | None) -> None:
         """Record an item's outcome and queue it, or resume a branch that records its own outcome."""
-        if self._withdrawn.pop(item.wait, None) is None and race is not None:
+        if self._race_by_withdrawn_wait.pop(item.wait, None) is None and race is not None:
             self._note_lag(item, race)
         self._journal.eviction.activate()
-        if item.wait in self._steps:
+        if item.wait in self._turn_waits:
             self._scheduler.resolve(item.wait)
             return
         with contextlib.suppress(Unwind):  # Recording the outcome may stop the run.
@@ -258,7 +260,7 @@ class OutcomeQueue:
     def _note_lag(self, item: _Item, race: BranchGroup) -> None:
         """Store how late an outcome is delivered, so that the delay does not count against the rest of its branch."""
         branch, (happened_at, event, _, is_early) = item.branch, item.moment
-        pauses = self._journal.history.shifts.pauses
+        pauses = self._journal.history.timer_shifts.pauses
         # An outcome that arrived during a pause counts from the end of that pause.
         happened_at = next(
             (pause_ended_at for paused_at, pause_ended_at in pauses if paused_at <= happened_at < pause_ended_at),
@@ -273,7 +275,7 @@ class OutcomeQueue:
             _, resumed_at = pauses[-1] if pauses else (happened_at, happened_at)
             branch.note_wait(max(happened_at, previous_wait_ended_at or happened_at, resumed_at))
 
-    def _must_check(self, item: _Item) -> bool:
+    def _must_check_store(self, item: _Item) -> bool:
         """Return whether an item has to wait because the store may have an earlier outcome that is unknown here.
 
         Another process may have answered a request, or a request may have expired. To find out, this method sends a
@@ -281,7 +283,7 @@ class OutcomeQueue:
         that commit.
         """
         happened_at = item.moment.at
-        if happened_at <= self._checked_at or not self._scheduler.answers:
+        if happened_at <= self._checked_at or not self._scheduler.answer_handlers:
             return False
         expiries = (request.expires_at for request in self._claim.state.requests if request.is_open)
         # The known state is newer than the item, and has no expiry to apply before it.
@@ -298,23 +300,25 @@ class OutcomeQueue:
             self._scheduler.pump()
 
         self._journal.write_buffer.send(
-            c.TimerDue(ends_cleanup=False), self._scheduler.expect(on_checked, is_busy=True, for_outcome=True)
+            c.TimerDue(ends_cleanup=False), self._scheduler.track_work(on_checked, is_busy=True, for_outcome=True)
         )
         return True
 
-    def _must_wait(self, item: _Item, race: BranchGroup) -> bool:
+    def _must_wait_for_lag(self, item: _Item, race: BranchGroup) -> bool:
         """Return whether an item has to wait because work in its race could still beat it, allowing for the lag.
 
         If so, schedule a `pump` for the instant after which no such work can come first.
         """
         scheduler, until = self._scheduler, item.moment.at + race.lag
-        if not race.lag or until < self._clock.now() or self._steps:
-            # If a step has already finished (`_steps`), the queue has ordered it, and this item is no later than that
-            # step.
+        if not race.lag or until < self._clock.now() or self._turn_waits:
+            # If a step has already finished (`_turn_waits`), the queue has ordered it, and this item is no later than
+            # that step.
             return False
-        has_ending_child = any(its_race is race and not wait.done() for wait, its_race in self._withdrawn.items())
+        has_ending_child = any(
+            its_race is race and not wait.done() for wait, its_race in self._race_by_withdrawn_wait.items()
+        )
         if not has_ending_child and not (
-            scheduler.busy and any(branch.works_in(race) for branch in scheduler.branches.values())
+            scheduler.busy and any(branch.is_working_in(race) for branch in scheduler.branches.values())
         ):
             return False
         self._set_alarm(until + 1)
@@ -338,7 +342,7 @@ class OutcomeQueue:
             self._alarm = None
 
 
-def _first(heap: list[_Item]) -> _Item | None:
+def _peek(heap: list[_Item]) -> _Item | None:
     """Return the earliest item of a heap that a branch still waits for, and drop the ended waits before it."""
     while heap and heap[0].wait.done():
         heapq.heappop(heap)

@@ -1,8 +1,8 @@
 """Keeps the event loop responsive while an attempt replays a long journal.
 
 A replay does not wait for I/O, so resuming thousands of branches at once would block the other runs of the worker.
-`Pacer` spreads such work over several iterations of the event loop; use it through `Scheduler.pace`. `Journal.replayed`
-applies the same time slice to a single branch.
+`Pacer` spreads such work over several iterations of the event loop; use it through `Scheduler.pace`.
+`Journal.try_replay` applies the same time slice to a single branch.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from osprotocol._foundation.clock import loop_s
 
 SLICE_S = 0.005
 """How long a replay may hold the event loop at a time. Several runs may each use a slice in one loop iteration."""
-FEW = 8
+MIN_BATCH_SIZE = 8
 """The smallest batch. This many branches are resumed in one loop iteration, however long they take."""
-_MOST = 256
+_MAX_BATCH_SIZE = 256
 
 
 class Pacer:
@@ -33,24 +33,28 @@ class Pacer:
     def __init__(self, actions: Iterable[Callable[[], object]], on_done: Callable[[], None]) -> None:
         self.actions = deque(actions)
         self._loop, self._on_done = asyncio.get_running_loop(), on_done
-        self._batch = FEW
-        self._began_s: float | None = None
-        self._handle = self._loop.call_soon(self._next)
+        self._batch_size = MIN_BATCH_SIZE
+        self._batch_began_s: float | None = None
+        self._handle = self._loop.call_soon(self._run_batch)
 
-    def _next(self) -> None:
+    def _run_batch(self) -> None:
         """Call the next batch of actions, and schedule the following batch."""
         now_s = loop_s(self._loop)
-        if self._began_s is not None:  # The branches of the previous batch have run by now, so their time is included.
-            is_quick = now_s - self._began_s < SLICE_S
-            self._batch = min(_MOST, self._batch * 2) if is_quick else max(FEW, self._batch // 2)
-        self._began_s = now_s
+        if (
+            self._batch_began_s is not None
+        ):  # The branches of the previous batch have run by now, so their time is included.
+            is_quick = now_s - self._batch_began_s < SLICE_S
+            self._batch_size = (
+                min(_MAX_BATCH_SIZE, self._batch_size * 2) if is_quick else max(MIN_BATCH_SIZE, self._batch_size // 2)
+            )
+        self._batch_began_s = now_s
         try:
-            for _ in range(min(self._batch, len(self.actions))):
+            for _ in range(min(self._batch_size, len(self.actions))):
                 if self.actions:  # An action may unwind the run, which calls `close` and empties the queue.
                     self.actions.popleft()()
         finally:
             if self.actions:
-                self._handle = self._loop.call_soon(self._next)
+                self._handle = self._loop.call_soon(self._run_batch)
             elif not self._handle.cancelled():
                 self._on_done()
 

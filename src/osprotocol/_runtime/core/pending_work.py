@@ -96,7 +96,7 @@ class PendingWork:
         A replay waits for such code before it concludes that a record will never be claimed.
         """
         return any(
-            branch.is_foreign or (branch.hosted is not None and branch.hosted.may_continue)
+            branch.is_in_foreign_await or (branch.hosted is not None and branch.hosted.may_continue)
             for branch in self._scheduler.branches.values()
         )
 
@@ -160,4 +160,4 @@ class PendingWork:
         scheduler = self._scheduler
         if scheduler.runnable or scheduler.pending_lookups or scheduler.waits:
             return True
-        return any(branch.hosted or branch.is_foreign for branch in scheduler.branches.values())
+        return any(branch.hosted or branch.is_in_foreign_await for branch in scheduler.branches.values())

@@ -21,7 +21,7 @@ def is_repeating() -> bool:
     attempt, code = executing_attempt.get(), running.get()
     if attempt is None or code is None or isinstance(code, CurrentStep):
         return False
-    branch, hosted = attempt.scheduler.branch_here(), hosted_code.get()
+    branch, hosted = attempt.scheduler.current_branch(), hosted_code.get()
     if branch is None and (hosted is None or hosted.is_over):
         return False
     return attempt.claim.is_over or not attempt.journal.is_new(branch)

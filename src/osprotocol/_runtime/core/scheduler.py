@@ -20,7 +20,7 @@ from typing import Any
 from osprotocol._foundation.tasks import start_task
 from osprotocol._runtime.core.branches import Branch, Join, Wait
 from osprotocol._runtime.core.claim import Claim, StepRef
-from osprotocol._runtime.core.pacing import FEW, Pacer
+from osprotocol._runtime.core.pacing import MIN_BATCH_SIZE, Pacer
 from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store.transaction import Change
@@ -48,10 +48,10 @@ class Scheduler:
         awaited_requests: the number of branches that wait for the answer to a request.
         root: the branch of the workflow's function; None before the code starts.
         branches: the branches that have not ended, by their tasks.
-        moved: the coroutine of each branch that has been suspended since the run was last parked. Only these coroutines
-            have to be inspected before the run is parked again.
+        suspended_code_by_branch: the coroutine of each branch that has been suspended since the run was last parked.
+            Only these coroutines have to be inspected before the run is parked again.
         waits: the wait for the outcome of each operation, by position.
-        answers: by position, the function to call when a request closes or a child run ends.
+        answer_handlers: by position, the function to call when a request closes or a child run ends.
         deliveries: the outcomes that are in the journal and wait for their turn, as pairs of a wait and its value. It
             is None until the first is queued.
         queued_for_limits: the branches that wait for a slot under a step's limit. Such a wait has no timer and no
@@ -66,9 +66,9 @@ class Scheduler:
         self.runnable = self.foreign = self.busy = self.pending_lookups = self.awaited_requests = 0
         self.root: Branch | None = None
         self.branches: dict[asyncio.Task[Any], Branch] = {}
-        self.moved: dict[Branch, Coroutine[Any, Any, Any]] = {}
+        self.suspended_code_by_branch: dict[Branch, Coroutine[Any, Any, Any]] = {}
         self.waits: dict[str, Wait] = {}
-        self.answers: dict[str, Callable[[Mapping[int, Change]], None]] = {}
+        self.answer_handlers: dict[str, Callable[[Mapping[int, Change]], None]] = {}
         self.deliveries: deque[tuple[Wait, Any]] | None = None
         self.pacer: Pacer | None = None
 
@@ -86,13 +86,13 @@ class Scheduler:
         self.runnable -= 1
         assert branch.task is not None
         self.branches.pop(branch.task, None)
-        self.moved.pop(branch, None)
+        self.suspended_code_by_branch.pop(branch, None)
         if branch is self.root:
             branch.task, self.pump = None, _ignore  # This also breaks two reference cycles.
         elif self.runnable == 0:
             self.loop.call_soon(self.pump)
 
-    def branch_here(self) -> Branch | None:
+    def current_branch(self) -> Branch | None:
         """Return the branch of the current task; None in a thread, or in a task that is not one of the branches."""
         try:
             task = asyncio.current_task()
@@ -102,7 +102,7 @@ class Scheduler:
 
     def on_branch_suspended(self, branch: Branch, code: Coroutine[Any, Any, Any]) -> None:
         """Count a branch as suspended on a `Wait`, and call `pump` if no other branch can run."""
-        self.moved[branch] = code
+        self.suspended_code_by_branch[branch] = code
         self.runnable -= 1
         if self.runnable == 0:
             self.pump()
@@ -113,8 +113,8 @@ class Scheduler:
         The driver also passes False after asyncio has cancelled a `Wait`, which resumes the branch without `throw`.
         """
         # The difference is 1 when a foreign await begins, -1 when it ends, and 0 after a cancelled `Wait`.
-        self.foreign += awaits - branch.is_foreign
-        branch.is_foreign = awaits
+        self.foreign += awaits - branch.is_in_foreign_await
+        branch.is_in_foreign_await = awaits
         self.runnable += -1 if awaits else 1
         if self.runnable == 0:
             self.loop.call_soon(self.pump)
@@ -148,7 +148,9 @@ class Scheduler:
             branch.wait = None
             self.busy -= is_busy
 
-    async def outcome(self, branch: Branch, position: str, wait: Wait | None = None, is_request: bool = False) -> Any:
+    async def wait_for_outcome(
+        self, branch: Branch, position: str, wait: Wait | None = None, is_request: bool = False
+    ) -> Any:
         """Suspend a branch until the outcome of its operation is delivered, and return the delivered value.
 
         Args:
@@ -166,9 +168,11 @@ class Scheduler:
         finally:
             self.awaited_requests -= is_request
             self.waits.pop(position, None)
-            self.answers.pop(position, None)
+            self.answer_handlers.pop(position, None)
 
-    def expect(self, then: Callable[..., None] = _ignore, *, is_busy: bool, for_outcome: bool) -> Callable[..., None]:
+    def track_work(
+        self, then: Callable[..., None] = _ignore, *, is_busy: bool, for_outcome: bool
+    ) -> Callable[..., None]:
         """Count work that is in flight, and return the function to call exactly once when the work has ended.
 
         Args:
@@ -213,9 +217,9 @@ class Scheduler:
     def listen(self, position: str, on_answer: Callable[[Mapping[int, Change]], None] | None) -> None:
         """Register the function to call when the request or child run at a position changes. None removes it."""
         if on_answer is None:
-            self.answers.pop(position, None)
+            self.answer_handlers.pop(position, None)
         else:
-            self.answers[position] = on_answer
+            self.answer_handlers[position] = on_answer
 
     # ----------------------------------------------------------------- resuming
 
@@ -268,7 +272,7 @@ class Scheduler:
             if target.wait is not None and not target.wait.done():
                 targets += target.wait.close_group() if isinstance(target.wait, Join) else ()
                 self.throw(target.wait, asyncio.CancelledError(reason))
-            elif (target.step is not None or target.is_foreign) and target.task is not None:
+            elif (target.step is not None or target.is_in_foreign_await) and target.task is not None:
                 target.task.cancel(reason)
             elif target.task in self.branches and not (
                 target.wait and (target.wait.cancelled() or target.wait.exception())
@@ -281,7 +285,7 @@ class Scheduler:
         self.pump = _ignore
         self._stop_pacing()
         # A warm copy has no cleanup that could be urgent, so a large one is unwound in batches.
-        if self.claim.phase is Phase.EVICTED and len(self.branches) > FEW:
+        if self.claim.phase is Phase.EVICTED and len(self.branches) > MIN_BATCH_SIZE:
             self.pace(
                 partial(self.throw, branch.wait, Unwind())
                 for branch in self.branches.values()
@@ -291,5 +295,5 @@ class Scheduler:
         for branch in list(self.branches.values()):
             if branch.wait is not None:
                 self.throw(branch.wait, Unwind())
-            elif (branch.step is not None or branch.is_foreign) and branch.task is not None:
+            elif (branch.step is not None or branch.is_in_foreign_await) and branch.task is not None:
                 branch.task.cancel("the run no longer runs here")

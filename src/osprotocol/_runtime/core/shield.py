@@ -21,7 +21,7 @@ from osprotocol._runtime.core.cleanup_clock import CleanupClock
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.replay.history import History
 
-_EFFECTS = ("ctx.step", "ctx.start", "ctx.run")
+_OPERATIONS_WITH_EFFECTS = ("ctx.step", "ctx.start", "ctx.run")
 """The operations that have an effect outside the run, as opposed to those that only wait."""
 
 
@@ -34,9 +34,11 @@ class Shield:
 
     def __init__(self, scheduler: Scheduler, history: History, clock: CleanupClock, children: Container[str]) -> None:
         self._scheduler, self._history, self._clock = scheduler, history, clock
-        self._children = children
+        self._child_positions = children
         # The positions of the operations that were outside any cleanup when the cancel arrived. They are never covered.
-        self._exposed = {branch.position for branch in _leaves(scheduler) if not is_in_cleanup(stack_of(branch))}
+        self._unshielded_positions = {
+            branch.position for branch in _leaf_branches(scheduler) if not is_in_cleanup(stack_of(branch))
+        }
         self._unfinished: list[Branch] = []
         """The branches whose cleanup could still make progress when `is_needed` last searched for them."""
 
@@ -44,7 +46,7 @@ class Shield:
         """Return whether the current operation of a branch is part of a cleanup."""
         if branch.rolls_back:
             return True
-        if branch.position in self._exposed or type(branch.wait) is StopWait:
+        if branch.position in self._unshielded_positions or type(branch.wait) is StopWait:
             return False
         frames = stack_of(branch)
         # An error that leaves the `finally` block may enter a handler that the cancel would have entered too. That
@@ -66,7 +68,9 @@ class Shield:
         while self._unfinished and not self._is_unfinished(self._unfinished[-1], ends_at):
             self._unfinished.pop()
         if not self._unfinished:
-            self._unfinished = [branch for branch in _leaves(self._scheduler) if self._is_unfinished(branch, ends_at)]
+            self._unfinished = [
+                branch for branch in _leaf_branches(self._scheduler) if self._is_unfinished(branch, ends_at)
+            ]
         return bool(self._unfinished)
 
     def _is_unfinished(self, branch: Branch, ends_at: int) -> bool:
@@ -76,15 +80,15 @@ class Shield:
         is_stopping = branch.step is not None and branch.has_pending_cancel
         if is_stopping and self._clock.is_timing_shield:
             return True  # The step is already stopping, and a second cancel would interrupt its own cleanup.
-        return self.covers(branch) and (branch.is_foreign or not self._waits_in_vain(branch, ends_at))
+        return self.covers(branch) and (branch.is_in_foreign_await or not self._waits_in_vain(branch, ends_at))
 
     def _waits_in_vain(self, branch: Branch, ends_at: int) -> bool:
         """Return whether a branch waits for something that will not let its cleanup continue before `ends_at`."""
         scheduler, position = self._scheduler, branch.position
-        if position in self._children:
+        if position in self._child_positions:
             # A child run that has ended, and whose outcome is not being read, was cancelled together with this run.
             return position in self._history.answered and not scheduler.pending_lookups
-        if position in scheduler.answers or branch.operation.startswith("ctx.wait_for"):
+        if position in scheduler.answer_handlers or branch.operation.startswith("ctx.wait_for"):
             return True  # Nobody answers the requests of a cancelled run.
         return branch.operation == "ctx.sleep" and branch.wait is not None and branch.wait.due_at >= ends_at
 
@@ -100,7 +104,7 @@ class Shield:
 
 def interrupted_cleanup(scheduler: Scheduler) -> str | None:
     """Describe the cleanup that the run's cancel would interrupt if it were raised now; None if there is none."""
-    for branch in _leaves(scheduler):
+    for branch in _leaf_branches(scheduler):
         for stack in _stacks_of(branch):
             if (problem := _interrupted_in(branch, stack)) is not None:
                 return f"the cancel interrupted {problem}"
@@ -116,7 +120,7 @@ def _stacks_of(branch: Branch) -> list[list[FrameType]]:
 
 def _interrupted_in(branch: Branch, stack: list[FrameType]) -> str | None:
     """Describe the outermost cleanup in a stack that a cancel would interrupt; None if there is none."""
-    has_effect = branch.operation in _EFFECTS and not branch.is_foreign
+    has_effect = branch.operation in _OPERATIONS_WITH_EFFECTS and not branch.is_in_foreign_await
     operation = branch.operation
     if branch.step is not None:
         step_name, _ = branch.step
@@ -133,7 +137,7 @@ def _interrupted_in(branch: Branch, stack: list[FrameType]) -> str | None:
     return None
 
 
-def _leaves(scheduler: Scheduler) -> list[Branch]:
+def _leaf_branches(scheduler: Scheduler) -> list[Branch]:
     """Return the branches whose own operations a cancel interrupts.
 
     That excludes the branches that only wait for a group or a rollback, and those that run undos.

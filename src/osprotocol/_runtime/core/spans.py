@@ -35,7 +35,7 @@ def enter_run(state: RunState) -> None:
         tracer.enter(state.trace_context, attributes_of(state), is_repeating)
 
 
-def parent_here(state: RunState) -> str | None:
+def current_parent_context(state: RunState) -> str | None:
     """Return the trace context of the span that the run's code has open, or else the run's own trace context.
 
     An open span of another trace is ignored. The result is None if the run is not traced.
@@ -64,7 +64,7 @@ async def traced_try(
         execute: performs the try. It receives a function that makes the span current in the step's context, or None if
             nothing is traced.
     """
-    tracer, parent, clock = current_tracer(), parent_here(claim.state), claim.owner.clock
+    tracer, parent, clock = current_tracer(), current_parent_context(claim.state), claim.owner.clock
     if tracer is None or parent is None or not has_begun(parent):
         return await execute(None)
     attributes = attributes_of(claim.state) | {"osp.step.name": name}

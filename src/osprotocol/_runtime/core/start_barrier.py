@@ -20,10 +20,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Literal, Protocol, TypeAlias, get_args
 
-from osprotocol._lifecycle.holds import Hold, hold_on
+from osprotocol._lifecycle.holds import Hold, hold_reason_of
 from osprotocol._lifecycle.transition import is_out_of_time
 from osprotocol._runtime.core.branches import Branch, Wait
-from osprotocol._runtime.core.pacing import FEW
+from osprotocol._runtime.core.pacing import MIN_BATCH_SIZE
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.replay.cursor import ReplayCursor
 
@@ -38,12 +38,12 @@ Reason: TypeAlias = Hold | Literal["shutdown", "cancel", "spreading", "mismatch"
 - ``interrupt``: `osp run` is asking the user what to do after Ctrl-C.
 - ``halt``: the attempt ends as soon as the undos of its sagas have run.
 """
-_PAUSES = frozenset((*get_args(Hold), "shutdown"))
+_PAUSING_HOLDS = frozenset((*get_args(Hold), "shutdown"))
 """The holds that may last long. They also keep new outcomes from being delivered, and let the run be parked."""
-_ONLY_STOP_STARTS = frozenset(("queue", "shutdown"))
+_START_ONLY_HOLDS = frozenset(("queue", "shutdown"))
 """The holds under which a run may still end, if it needs no further step: a paused queue and a stopping worker."""
-_NONE: frozenset[Reason] = frozenset()
-QUIET_ROUNDS = 25
+_NO_HOLDS: frozenset[Reason] = frozenset()
+SETTLE_ITERATIONS = 25
 """How many loop iterations the tasks of a `ctx.host` get to pass an outcome or a cancel on to each other.
 
 The bound is in iterations and not in time, so it holds however busy the machine is.
@@ -74,16 +74,16 @@ class StartBarrier:
     is_cancel_pending = False
     shield: CancelShield | None = None
     _waiting_for_cancel: list[Wait]  # The waits of the branches that the shield does not cover. Set with `shield`.
-    _barred: dict[Callable[[Branch], bool], list[Wait]] | None = None
-    """For each predicate that was passed to `bar`, the waits of the branches that it blocks."""
+    _waits_by_predicate: dict[Callable[[Branch], bool], list[Wait]] | None = None
+    """For each predicate that was passed to `block_matching`, the waits of the branches that it blocks."""
 
     def __init__(self, scheduler: Scheduler, cursor: ReplayCursor) -> None:
         self.scheduler, self._claim, self._cursor = scheduler, scheduler.claim, cursor
-        # `_stored` is the hold that comes from the run's state. `_spreading` counts the calls of `let_cancel_spread`
-        # that are still counting down.
-        self._stored, self._spreading = hold_on(self._claim.state), 0
-        self.holds = _NONE if self._stored is None else _NONE | {self._stored}
-        self.is_paused = self._stored is not None
+        # `_state_hold` is the hold that comes from the run's state. `_spreading` counts the calls of
+        # `let_hosted_tasks_settle` that are still counting down.
+        self._state_hold, self._spreading = hold_reason_of(self._claim.state), 0
+        self.holds = _NO_HOLDS if self._state_hold is None else _NO_HOLDS | {self._state_hold}
+        self.is_paused = self._state_hold is not None
         self.waiting: list[Wait] | None = None
         # The run may already be out of time.
         if self._claim.state.due_at is not None:
@@ -92,7 +92,7 @@ class StartBarrier:
     def hold(self, reason: Reason, applies: bool = True) -> None:
         """Add a reason to the `holds`, or remove it if `applies` is false."""
         self.holds = self.holds | {reason} if applies else self.holds - {reason}
-        self.is_paused = not _PAUSES.isdisjoint(self.holds)
+        self.is_paused = not _PAUSING_HOLDS.isdisjoint(self.holds)
         self.is_cancel_pending = "cancel" in self.holds
 
     def update(self) -> None:
@@ -101,15 +101,19 @@ class StartBarrier:
         A timeout holds the attempt as soon as it is due, even before the worker has recorded it.
         """
         state = self._claim.state
-        previous_hold, self._stored = self._stored, hold_on(state)
-        if self._stored is None and state.due_at is not None and is_out_of_time(state, self._claim.owner.clock.now()):
-            self._stored = "timeout"
-        if self._stored == "timeout" and self.is_halted:
-            self._stored = None  # The undos of a halted attempt must run in spite of the timeout.
+        previous_hold, self._state_hold = self._state_hold, hold_reason_of(state)
+        if (
+            self._state_hold is None
+            and state.due_at is not None
+            and is_out_of_time(state, self._claim.owner.clock.now())
+        ):
+            self._state_hold = "timeout"
+        if self._state_hold == "timeout" and self.is_halted:
+            self._state_hold = None  # The undos of a halted attempt must run in spite of the timeout.
         if previous_hold is not None:
             self.hold(previous_hold, applies=False)
-        if self._stored is not None:
-            self.hold(self._stored)
+        if self._state_hold is not None:
+            self.hold(self._state_hold)
         # Check the hold again, because it ends once the run is cancelling.
         if "interrupt" in self.holds:
             self.set_interrupted(True)
@@ -124,7 +128,7 @@ class StartBarrier:
         """Whether only the branches that run the undos of a saga may still start anything."""
         return "halt" in self.holds
 
-    def _is_shut_out(self, branch: Branch) -> bool:
+    def _is_blocked_by_halt(self, branch: Branch) -> bool:
         return self.is_halted and not branch.rolls_back
 
     def set_interrupted(self, is_interrupted: bool) -> None:
@@ -134,8 +138,8 @@ class StartBarrier:
         """
         self.hold("interrupt", is_interrupted and self._claim.state.cancel != "cancelling")
 
-    def let_cancel_spread(self, then: Callable[[], None] = lambda: None) -> None:
-        """Start and deliver nothing for `QUIET_ROUNDS` loop iterations, and then call `then`.
+    def let_hosted_tasks_settle(self, then: Callable[[], None] = lambda: None) -> None:
+        """Start and deliver nothing for `SETTLE_ITERATIONS` loop iterations, and then call `then`.
 
         The tasks of a `ctx.host` are not branches, so the scheduler cannot see when they have all reacted to a cancel
         or an outcome. This hold gives them the time. Calls may overlap, and the hold ends with the last one.
@@ -152,35 +156,35 @@ class StartBarrier:
 
         self._spreading += 1
         self.hold("spreading")
-        count_down(QUIET_ROUNDS)
+        count_down(SETTLE_ITERATIONS)
 
     def is_blocked(self, branch: Branch) -> bool:
         """Return whether a branch may start nothing now, even if all earlier writes are committed."""
-        if self.holds and (not self.is_open or self._awaits_cancel(branch) or self._is_shut_out(branch)):
+        if self.holds and (not self.is_open or self._awaits_cancel(branch) or self._is_blocked_by_halt(branch)):
             return True
         if self._claim.is_over or not self._cursor.is_caught_up:
             return True
-        if self._barred and self._waits_at_bar(branch) is not None:
+        if self._waits_by_predicate and self._predicate_waits_for(branch) is not None:
             return True
         # After a sibling's failure is recorded, nothing may start, even before that failure has stopped the group.
         return branch.group is not None and (branch.is_stopped or branch.may_be_stopped)
 
-    def bar(self, includes: Callable[[Branch], bool]) -> None:
-        """Block the branches for which a predicate is true until `unbar`, while the other branches continue.
+    def block_matching(self, includes: Callable[[Branch], bool]) -> None:
+        """Block the branches for which a predicate is true until `unblock_matching`, while the other branches continue.
 
         The blocked branches are not among the `waiting` ones, so `admit` does not resume them.
         """
-        self._barred = {**(self._barred or {}), includes: []}
+        self._waits_by_predicate = {**(self._waits_by_predicate or {}), includes: []}
 
-    def unbar(self, includes: Callable[[Branch], bool]) -> None:
-        """Remove a predicate that was passed to `bar`, and resume its branches, which check the barrier again."""
-        assert self._barred is not None
-        for wait in self._barred.pop(includes):
+    def unblock_matching(self, includes: Callable[[Branch], bool]) -> None:
+        """Remove a predicate of `block_matching`, and resume its branches, which check the barrier again."""
+        assert self._waits_by_predicate is not None
+        for wait in self._waits_by_predicate.pop(includes):
             self.scheduler.resolve(wait)
 
-    def _waits_at_bar(self, branch: Branch) -> list[Wait] | None:
-        """Return the list of waits of the first `bar` predicate that blocks a branch; None if none does."""
-        return next((waits for includes, waits in (self._barred or {}).items() if includes(branch)), None)
+    def _predicate_waits_for(self, branch: Branch) -> list[Wait] | None:
+        """Return the list of waits of the first `block_matching` predicate that blocks a branch; None if none does."""
+        return next((waits for includes, waits in (self._waits_by_predicate or {}).items() if includes(branch)), None)
 
     @property
     def is_open(self) -> bool:
@@ -220,7 +224,7 @@ class StartBarrier:
     @property
     def lets_finish(self) -> bool:
         """Whether the code may receive the outcome of its step in spite of the holds, so that the run can end."""
-        return self.holds <= _ONLY_STOP_STARTS and not self.waiting
+        return self.holds <= _START_ONLY_HOLDS and not self.waiting
 
     def enqueue(self, branch: Branch | None = None) -> Wait:
         """Queue a blocked branch, and return the wait to suspend it on.
@@ -228,12 +232,12 @@ class StartBarrier:
         The queue depends on what blocks the branch. Without a `branch`, the wait always joins those that `admit`
         resolves.
         """
-        if branch is not None and self._is_shut_out(branch):
+        if branch is not None and self._is_blocked_by_halt(branch):
             return Wait()  # Nothing resolves this wait, because a halt never ends.
         if branch is not None and self._awaits_cancel(branch):
             self._waiting_for_cancel.append(Wait())
             return self._waiting_for_cancel[-1]
-        if branch is not None and (barred := self._waits_at_bar(branch)) is not None:
+        if branch is not None and (barred := self._predicate_waits_for(branch)) is not None:
             barred.append(Wait())
             return barred[-1]
         self.waiting = self.waiting or []
@@ -244,7 +248,7 @@ class StartBarrier:
         """Resume the `waiting` branches in order. Each of them has to check the barrier again."""
         scheduler, waits, self.waiting = self.scheduler, self.waiting or (), None
         # A replay may leave thousands of branches here. Resume them in batches, to keep the event loop responsive.
-        if len(waits) > FEW and self._cursor.history.recorded:
+        if len(waits) > MIN_BATCH_SIZE and self._cursor.history.recorded:
             scheduler.pace(partial(scheduler.resolve, wait) for wait in waits)
         else:
             for wait in waits:

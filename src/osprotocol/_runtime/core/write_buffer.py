@@ -18,16 +18,16 @@ from dataclasses import dataclass
 from typing import Any
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.decide import told_late
+from osprotocol._lifecycle.decide import late_result_text
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.signals import Unwind
-from osprotocol._runtime.stored.events import COMPLETIONS, LATE, POSTPONED
+from osprotocol._runtime.stored.events import LATE_RESULT, OUTCOME_EVENTS, POSTPONED
 from osprotocol._store.transaction import Operation, Transaction
-from osprotocol._values.large import LARGE_BYTES, Large, placeholder_for
+from osprotocol._values.large import LARGE_BYTES, LoadedRecord, placeholder_for
 from osprotocol._values.type_metadata import has_metadata
 from osprotocol.errors import FencedError, StoreError
 
@@ -85,7 +85,7 @@ class WriteBuffer:
     retrying: tuple[c.FailedTry, ...] = ()
     _failure_by_position: dict[str | None, c.FailedTry] | None = None
     """The last failure of each step that is retrying, oldest first."""
-    _large: Large | None = None
+    _large: LoadedRecord | None = None
     """The placeholder of a task's last large value, kept so that the same bytes are not hashed twice."""
     deferred: dict[object, Callable[[], None]] | None = None
 
@@ -93,16 +93,17 @@ class WriteBuffer:
         self.claim, self._scheduler, self._cursor = scheduler.claim, scheduler, cursor
         self._writer = self.claim.owner.writer
         # The queued start record of each at-most-once step whose function has not been called yet.
-        self._starting: dict[Branch, c.Entry] = {}
-        # `_sent` is the commit number of the newest queued write.
-        self._sent = self.durable = self.seen = 0
+        self._start_record_by_branch: dict[Branch, c.Entry] = {}
+        # `_last_number` is the commit number of the newest queued write.
+        self._last_number = self.durable = self.seen = 0
         # Each wait, after the commit number that it waits for. Plain tuples are faster, and every step adds one.
         self._waits: deque[tuple[int, Wait]] | None = None
-        # The newest write, if it has only records, so that more may join it. `_round` and `_critical` describe it.
-        self._recorded: Write | None = None
+        # The newest write, if it has only records, so that more may join it. `_open_write_round` and
+        # `_is_open_write_critical` describe it.
+        self._open_write: Write | None = None
         self._format = self.claim.state.format
-        self._round = -1
-        self._critical = True
+        self._open_write_round = -1
+        self._is_open_write_critical = True
         self.is_broken = False
 
     def mark_seen(self, number: int) -> None:
@@ -178,27 +179,31 @@ class WriteBuffer:
 
         Consecutive records of one round share a single write.
         """
-        if self.retrying and entry.type in COMPLETIONS:
+        if self.retrying and entry.type in OUTCOME_EVENTS:
             self.set_retrying(entry.position, None)
         # Join the previous write if it is still queued. A critical record cannot join a write that is not critical,
         # because that write has no commit number of its own.
-        if self._recorded is not None and self._round == self._writer.round and self._critical >= critical:
-            assert self._recorded.entries is not None
-            self._recorded.entries.append(entry)
-            self._recorded.retrying = self.retrying
-            self.seen = max(self.seen, self._sent * is_seen)
-            return self._sent
+        if (
+            self._open_write is not None
+            and self._open_write_round == self._writer.round
+            and self._is_open_write_critical >= critical
+        ):
+            assert self._open_write.entries is not None
+            self._open_write.entries.append(entry)
+            self._open_write.retrying = self.retrying
+            self.seen = max(self.seen, self._last_number * is_seen)
+            return self._last_number
         write = Write(self, None, entries=[entry], retrying=self.retrying)
         self._put(write, critical=critical, is_seen=is_seen)
-        self._recorded, self._round, self._critical = write, self._writer.round, critical
-        return self._sent
+        self._open_write, self._open_write_round, self._is_open_write_critical = write, self._writer.round, critical
+        return self._last_number
 
     def set_starting(self, branch: Branch, started: c.Entry | None) -> None:
         """Note the queued start record of a branch's at-most-once step, or with None that the step is beginning."""
         if started is None:
-            self._starting.pop(branch, None)
+            self._start_record_by_branch.pop(branch, None)
         else:
-            self._starting[branch] = started
+            self._start_record_by_branch[branch] = started
 
     def withdraw_starts(self, branches: Iterable[Branch]) -> None:
         """Record that the at-most-once steps which these branches were about to begin have not begun.
@@ -206,7 +211,7 @@ class WriteBuffer:
         Otherwise the next pass would find a start record without an outcome, and ask a person what happened.
         """
         for branch in branches:
-            if (started := self._starting.pop(branch, None)) is not None:
+            if (started := self._start_record_by_branch.pop(branch, None)) is not None:
                 self.send(c.Record(self.claim.epoch, (started._replace(type=POSTPONED),)))
 
     def send(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
@@ -217,10 +222,10 @@ class WriteBuffer:
         """
         self._put(Write(self, command, done))
 
-    def end(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
+    def send_last(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
         """Queue the attempt's last command. Records that are still queued are applied with it, as one change."""
         if (parent := self.claim.state.parent) is not None and type(command) is c.Complete:
-            result = command.result.data if type(command.result) is Large else command.result
+            result = command.result.data if type(command.result) is LoadedRecord else command.result
             # The parent's worker reads this result, so it has to know the format too.
             if has_metadata(result) and (format := format_of(result)) > FIRST_FORMAT:
                 self.transact(
@@ -228,11 +233,11 @@ class WriteBuffer:
                         transaction.state_if_any(parent) and transaction.apply(parent, c.RequireFormat(None, format))
                     )
                 )
-        last_write, open_write = Write(self, command, done), self._recorded
-        if open_write is not None and self._round == self._writer.round and self._critical:
+        last_write, open_write = Write(self, command, done), self._open_write
+        if open_write is not None and self._open_write_round == self._writer.round and self._is_open_write_critical:
             last_write.entries, last_write.number = open_write.entries, open_write.number
             self._writer.replace(open_write, last_write)
-            self._recorded = None
+            self._open_write = None
         else:
             self._put(last_write)
 
@@ -240,28 +245,28 @@ class WriteBuffer:
         """Queue a function to be called in a transaction, in order with all other writes.
 
         The store may call the function more than once: it may collect the function's reads in dry runs first
-        (`Transaction.is_dry`). `done` is as in `send`.
+        (`Transaction.is_dry_run`). `done` is as in `send`.
         """
         self._put(Write(self, run, done))
 
-    def transact_aside(
+    def transact_unseen(
         self, run: Callable[[Transaction], Any], done: Callable[[Operation], None] | None = None
     ) -> None:
         """Queue a function like `transact`, for work that the code does not see, so that no effect waits for it."""
         self._put(Write(self, run, done), is_seen=False)
 
-    def end_group(self) -> None:
+    def close_open_write(self) -> None:
         """Make the next record begin a new write, so that it follows whatever others have queued in the writer."""
-        self._recorded = None
+        self._open_write = None
 
     def _put(self, operation: Write, *, critical: bool = True, is_seen: bool = True) -> None:
         """Assign a write its commit number, and pass it to the writer after any deferred writes."""
         if self.deferred:
             self.write_deferred()
-        self._sent = operation.number = self._sent + critical
+        self._last_number = operation.number = self._last_number + critical
         if is_seen:
-            self.seen = self._sent
-        self._recorded = None  # Later records must follow this write, so they cannot join an earlier one.
+            self.seen = self._last_number
+        self._open_write = None  # Later records must follow this write, so they cannot join an earlier one.
         self._writer.put(operation, lazy=not critical)
 
     def on_finished(self, operation: Write) -> None:
@@ -291,5 +296,5 @@ class WriteBuffer:
         """
         # This must be a note and not a record: the attempt may still own the run, and a record would become the step's
         # outcome.
-        key, note = self.claim.key, c.Note(LATE, told_late(entry, self.claim.epoch), None, entry.name)
-        self._writer.put_quietly(lambda transaction: transaction.apply(key, note))
+        key, note = self.claim.key, c.Note(LATE_RESULT, late_result_text(entry, self.claim.epoch), None, entry.name)
+        self._writer.execute_nowait(lambda transaction: transaction.apply(key, note))

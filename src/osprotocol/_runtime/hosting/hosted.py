@@ -31,15 +31,15 @@ from osprotocol._introspection.call_sites import CallSite, location_of
 from osprotocol._introspection.cleanup import is_in_cleanup
 from osprotocol._introspection.foreign_awaits import awaits_other_tasks
 from osprotocol._introspection.stacks import application_frames
-from osprotocol._runtime.core.accounting import account_for_unread
+from osprotocol._runtime.core.accounting import record_unread_answer
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import discard
 from osprotocol._runtime.core.branches import Branch, BranchGroup, Join, Wait, Withdrawn, hosted_code
 from osprotocol._runtime.core.cancellation import Straggler
-from osprotocol._runtime.core.groups import stop
+from osprotocol._runtime.core.groups import stop_group
 from osprotocol._runtime.core.pools.running_steps import RunningStep
-from osprotocol._runtime.core.start_barrier import QUIET_ROUNDS
-from osprotocol._runtime.hosting.lineage import lineage, tracing_tasks
+from osprotocol._runtime.core.start_barrier import SETTLE_ITERATIONS
+from osprotocol._runtime.hosting.lineage import lineage, tracking_lineage
 from osprotocol._runtime.hosting.numbering import Numbering, subject_of_next
 from osprotocol._runtime.hosting.renumbering import Renumbered, Swaps, renumber
 from osprotocol._runtime.replay.records import Recorded
@@ -57,9 +57,9 @@ _REPLAY_TIMEOUT_S = 60.0
 """How long replayed code may do something else before it calls the operation that is next in the journal."""
 _GRACE_S = 5.0
 """How long to wait for the code to end after each cancel, when the run leaves this worker."""
-_SIGNALS = 3
+_MAX_CANCELS = 3
 """How many of those cancels are sent before the code is left running."""
-_REJECTIONS = 64
+_MAX_REJECTIONS = 64
 """After this many operations were rejected with `CancelledError`, the code is assumed to swallow that error."""
 _PAUSE_S = 0.1
 """The delay before each further rejection, and between the idle checks of a replay."""
@@ -112,20 +112,21 @@ class Hosted:
         _branch: the branch that called `ctx.host`.
         _task: the task that runs the code's coroutine.
         _wait: what `_branch` waits on until something ends.
-        _open: the branch of each unfinished operation, with the group through which it can be stopped.
+        _open_operations: the branch of each unfinished operation, with the group through which it can be stopped.
         _withdrawn: the withdrawn operations that have not ended, each with the `Straggler` that later work waits for.
-        _unclaimed: the futures of replayed operations that were withdrawn in an earlier pass. They get no result.
+        _withheld_outcomes: the futures of replayed operations that were withdrawn in an earlier pass. They get no
+            result.
         _callers: the tasks that are waiting for an operation.
         _exposed: futures for the end of each running step whose early parts, such as tokens, the code has seen.
         _has_code_ended: whether `_task` has ended, and no cleanup of other tasks is awaited.
         _has_seen_cancel: whether `_task` was cancelled before it had ended.
         _chapter_end: the signal with which one of the operations has ended the chapter.
-        _stop: why `_branch` was stopped; None unless it was, and may run its cleanup.
+        _stop_cause: why `_branch` was stopped; None unless it was, and may run its cleanup.
         _rejections: how many operations were rejected because the code should have ended.
         _outer: the `ctx.host` around this one, if any.
         _activity_count, _active_at: the number of calls of `note_activity`, and the time of the last one.
-        _end_activity: ends the attempt's busy state; None while the code is idle.
-        _timer: the next idle check.
+        _end_busy: ends the attempt's busy state; None while the code is idle.
+        _idle_timer: the next idle check.
         _awaits_replay: whether that check is one of the slow ones of a replay, which activity cuts short.
     """
 
@@ -138,21 +139,21 @@ class Hosted:
         self.numbering = Numbering(attempt, self._position)
         self._swaps = Swaps(self.numbering.stored.swaps, self._position)
         self._withdrawn: dict[Branch, Straggler] = {}
-        self._open: dict[Branch, BranchGroup] = {}
-        self._unclaimed: set[asyncio.Future[Any]] = set()
+        self._open_operations: dict[Branch, BranchGroup] = {}
+        self._withheld_outcomes: set[asyncio.Future[Any]] = set()
         self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
         self._callers: set[asyncio.Task[Any] | None] = set()
         self.may_continue = True
         self.is_over = False
         self._has_code_ended = self._has_skipped_cleanup = False
         self._activity_count, self._active_at = 0, 0.0
-        self._end_activity: Callable[[], None] | None = None
-        self._timer: asyncio.Handle | None = None
+        self._end_busy: Callable[[], None] | None = None
+        self._idle_timer: asyncio.Handle | None = None
         self._awaits_replay = self._has_seen_cancel = False
         # Whether the code's tasks have yet to begin, or to react to an outcome; see `catches_up`.
         self._is_behind = True
         self._chapter_end: ChapterEnded | None = None
-        self._stop: _StopCause | None = None
+        self._stop_cause: _StopCause | None = None
         self._rejections = 0
         self._outer = hosting.get()
         self._exposed: set[asyncio.Future[None]] = set()
@@ -177,27 +178,27 @@ class Hosted:
         # The task factory has counted the new task as one of the enclosing host's.
         if self._outer is not None:
             self._outer.tasks.discard(task)
-        self._branch.host(self)
+        self._branch.set_hosted(self)
         self.attempt.expect_end_of(self, self._position)
         self.note_activity()
         try:
-            with tracing_tasks(self.attempt.worker.loop):
+            with tracking_lineage(self.attempt.worker.loop):
                 if self._branch.is_stopped:
                     self.stop()
-                signal = await self._ended(task)
+                signal = await self._wait_for_end(task)
         finally:
             self.is_over = True
             self.snapshots.clear()
-            self._branch.host(None)
+            self._branch.set_hosted(None)
             if self.attempt.host_ends is not None:
                 self.attempt.host_ends.remove(self)
-            for outcome in self._unclaimed:
+            for outcome in self._withheld_outcomes:
                 outcome.cancel()
             self._mark_idle()
-            self._disarm()
+            self._cancel_idle_check()
             if self.attempt.caller.generated_values is not None:
                 self.attempt.caller.generated_values.join(self._position)
-        if self._stop is not None or isinstance(signal, BranchStopped):
+        if self._stop_cause is not None or isinstance(signal, BranchStopped):
             raise BranchStopped from (None if task.cancelled() else task.exception())
         # The cancel came after the code had ended, so the caller of `ctx.host` gets it.
         if signal is not None and not self._has_seen_cancel:
@@ -206,7 +207,7 @@ class Hosted:
             raise self._chapter_end  # A task group has wrapped the signal in an exception group.
         return task.result()
 
-    async def _ended(self, task: asyncio.Task[Any]) -> BaseException | None:
+    async def _wait_for_end(self, task: asyncio.Task[Any]) -> BaseException | None:
         """Wait until the code and its operations have ended, and pass any cancel or stop on to the code.
 
         Returns:
@@ -215,17 +216,17 @@ class Hosted:
         attempt, signal = self.attempt, None
         while True:
             is_finished = self._has_code_ended = task.done() and not self._waits_for_cleanup()
-            if is_finished and not self._open:
+            if is_finished and not self._open_operations:
                 return signal
             # Nobody waits for the remaining operations. But a step that the code has seen parts of must finish, unless
             # the code was cancelled or stopped.
-            if is_finished and (signal is not None or self._stop is not None or not self._exposed):
+            if is_finished and (signal is not None or self._stop_cause is not None or not self._exposed):
                 self._withdraw_all()
             self._wait = Wait()
             try:
                 await attempt.scheduler.wait_on(self._branch, self._wait)
             except Unwind:
-                await self._leave(task)
+                await self._cancel_and_wait(task)
                 raise
             except (asyncio.CancelledError, BranchStopped) as raised:
                 if isinstance(raised, asyncio.CancelledError) and attempt.cancellation.is_delivered:
@@ -278,7 +279,7 @@ class Hosted:
         """Withdraw all unfinished operations, because the code has ended."""
         if any(is_in_cleanup(application_frames(task)) for task in self._callers if task is not None):
             self._report_skipped_cleanup()
-        for branch, group in list(self._open.items()):
+        for branch, group in list(self._open_operations.items()):
             self._withdraw(branch, group)
 
     def _cancel_withdrawn(self) -> None:
@@ -294,7 +295,7 @@ class Hosted:
         """Cancel the code, because a group has stopped the branch that called `ctx.host`."""
         branch = self._branch
         if branch.may_clean_up:
-            self._stop = _StopCause(branch.has_lost, branch.ended_chapter)
+            self._stop_cause = _StopCause(branch.has_lost, branch.ended_chapter)
             self.attempt.cancellation.begin_cleanup(branch)
             self._cancel("its branch was stopped")
         elif self._wait is not None:
@@ -307,12 +308,12 @@ class Hosted:
             assert self._task is not None
             self._has_seen_cancel |= self._task.cancel(reason)
             self.note_activity()
-            self.attempt.barrier.let_cancel_spread()
+            self.attempt.barrier.let_hosted_tasks_settle()
 
         if self.attempt.cancellation.is_delivered and self.attempt.history.cancel.at is None:
             cancel()  # A new cancel of the run must not wait, because the code's steps may be running.
         else:
-            self.attempt.barrier.let_cancel_spread(cancel)
+            self.attempt.barrier.let_hosted_tasks_settle(cancel)
 
     def catches_up(self) -> bool:
         """Return whether the code's tasks may not have reached their next operations yet, and give them time if so.
@@ -321,15 +322,15 @@ class Hosted:
         """
         is_behind, self._is_behind = self._is_behind, False
         if is_behind:
-            self.attempt.barrier.let_cancel_spread()
+            self.attempt.barrier.let_hosted_tasks_settle()
         return is_behind
 
-    async def _leave(self, task: asyncio.Task[Any]) -> None:
+    async def _cancel_and_wait(self, task: asyncio.Task[Any]) -> None:
         """Cancel the code and wait for it, because the run leaves this worker.
 
         Code that swallows every cancellation is left running, with a warning.
         """
-        for _ in range(_SIGNALS):
+        for _ in range(_MAX_CANCELS):
             if not task.done():
                 task.cancel("the run no longer runs here")
                 await asyncio.wait((task,), timeout=_GRACE_S)
@@ -339,7 +340,7 @@ class Hosted:
             task.exception()  # Retrieve the exception, or asyncio would log it.
 
     def _wake(self, _: object = None) -> None:
-        """Make `_ended` check again whether everything has ended."""
+        """Make `_wait_for_end` check again whether everything has ended."""
         wait = self._wait
         if wait is not None and not self.is_over:
             self.attempt.scheduler.resolve(wait)
@@ -359,7 +360,7 @@ class Hosted:
             WrongTaskError: the operation was called inside a step.
         """
         attempt, is_request = self.attempt, call[0].startswith("ctx.wait_for")
-        if self._rejections >= _REJECTIONS:
+        if self._rejections >= _MAX_REJECTIONS:
             # The code swallows its cancellation. Fewer handlers catch `Unwind`, and the pause lets other tasks run.
             discard(arguments)
             await asyncio.sleep(_PAUSE_S)
@@ -380,20 +381,20 @@ class Hosted:
         branch = attempt.spawn(self._execute_operation(call, body, arguments, outcome), prefix, self._branch, group)
         caller = self.numbering.caller
         # The records of this operation also store the labels of the task's earlier operations that have no record.
-        unstored_calls = tuple(caller.unstored)
+        unstored_calls = tuple(caller.unstored_calls)
         branch.add_identical_calls(unstored_calls if identical_call is None else (*unstored_calls, identical_call))
-        self._open[branch] = group
+        self._open_operations[branch] = group
         attempt.cursor.claim(f"{prefix}1")
         self._callers.add(task := asyncio.current_task())
-        branch.serve(task)
-        _collect(branch, task)
+        branch.set_calling_task(task)
+        _collect_branch(branch, task)
         self.note_activity()
         try:
             value = await outcome
             # Only a step is sure to have stored those labels.
             for stored_call in unstored_calls if call[0] == "ctx.step" else ():
-                if stored_call in caller.unstored:
-                    caller.unstored.remove(stored_call)
+                if stored_call in caller.unstored_calls:
+                    caller.unstored_calls.remove(stored_call)
             return value
         except asyncio.CancelledError:
             if attempt.claim.is_over and task is not None and not task.cancelling():
@@ -401,16 +402,16 @@ class Hosted:
                 # called.
                 task.cancel()
                 await asyncio.sleep(0)
-            elif branch not in self._open and is_request and not attempt.cancellation.is_delivered:
+            elif branch not in self._open_operations and is_request and not attempt.cancellation.is_delivered:
                 # The request has ended, but its caller was cancelled before it could read the answer.
                 with suppress(Unwind):
-                    account_for_unread(attempt.journal, branch.position, attempt.stop_for_mismatch)
+                    record_unread_answer(attempt.journal, branch.position, attempt.stop_for_mismatch)
             raise
         finally:
             self._callers.discard(task)
-            branch.serve(None)
-            self._unclaimed.discard(outcome)
-            if branch in self._open:
+            branch.set_calling_task(None)
+            self._withheld_outcomes.discard(outcome)
+            if branch in self._open_operations:
                 self._withdraw(branch, group)
             self.note_activity()
 
@@ -440,7 +441,7 @@ class Hosted:
     ) -> None:
         """Run an operation in its branch, and pass its result or error to the calling task through `outcome`."""
         attempt = self.attempt
-        branch = attempt.scheduler.branch_here()
+        branch = attempt.scheduler.current_branch()
         assert branch is not None
         subject_of_next.set(None)
         try:
@@ -468,12 +469,12 @@ class Hosted:
             elif isinstance(error, StepFailedError | ChildFailedError) and error.error_type == Withdrawn.__name__:
                 # The caller withdrew the operation in an earlier pass, and never saw this error. It keeps waiting, so
                 # that it withdraws the operation again.
-                self._unclaimed.add(outcome)
+                self._withheld_outcomes.add(outcome)
             else:
                 outcome.set_exception(error)
                 self._is_behind = True
         finally:
-            del self._open[branch]
+            del self._open_operations[branch]
             if branch in self._withdrawn:
                 attempt.cancellation.remove(self._withdrawn.pop(branch))
             self.note_activity()
@@ -482,7 +483,7 @@ class Hosted:
     def _withdraw(self, branch: Branch, group: BranchGroup) -> None:
         """Stop an operation that no task waits for. It is signalled only once, because its cleanup may take a while."""
         attempt = self.attempt
-        if attempt.claim.is_over or branch in self._withdrawn or branch not in self._open:
+        if attempt.claim.is_over or branch in self._withdrawn or branch not in self._open_operations:
             return
         if attempt.cancellation.is_delivered and not branch.is_suspended:
             # A cancel is raised where the branch waits, so try again until it does.
@@ -491,15 +492,15 @@ class Hosted:
         self._withdrawn[branch] = attempt.cancellation.add_hosted(f"{branch.prefix}1")
         if attempt.cancellation.is_delivered:
             attempt.scheduler.cancel_branch(branch)
-        elif self._chapter_end is not None or self._stop is not None:
+        elif self._chapter_end is not None or self._stop_cause is not None:
             # Running steps finish first. At the end of a chapter, open requests carry over to the next one.
-            cause = self._stop or _StopCause(has_lost_race=False, chapter_end=self._chapter_end)
+            cause = self._stop_cause or _StopCause(has_lost_race=False, chapter_end=self._chapter_end)
             group.inherit_cause(cause.has_lost_race, cause.chapter_end)
-            stop(attempt, group)
+            stop_group(attempt, group)
         elif branch.step is not None and not branch.is_stopped:
             branch.withdraw_step()
         else:
-            stop(attempt, group, None if type(branch.wait) is Join else branch)
+            stop_group(attempt, group, None if type(branch.wait) is Join else branch)
 
     def branch_for(self, call: CallSite, *arguments: Any) -> Branch:
         """Return a branch that only supplies the position of an operation that returns at once, like `ctx.now()`."""
@@ -527,7 +528,7 @@ class Hosted:
 
     async def settle(self) -> None:
         """Yield until the code's other tasks have done all that they can do without waiting."""
-        for _ in range(QUIET_ROUNDS):
+        for _ in range(SETTLE_ITERATIONS):
             self.note_activity()
             await asyncio.sleep(0)
 
@@ -537,21 +538,21 @@ class Hosted:
             return
         self._activity_count += 1
         self._active_at, self.may_continue = monotonic_s(), True
-        self._end_activity = self._end_activity or self.attempt.scheduler.expect(is_busy=True, for_outcome=False)
+        self._end_busy = self._end_busy or self.attempt.scheduler.track_work(is_busy=True, for_outcome=False)
         if self._awaits_replay:
-            self._disarm()
-        if self._timer is None:
+            self._cancel_idle_check()
+        if self._idle_timer is None:
             self._schedule_check(_QUIET_S, self._activity_count, 0)
 
     def _schedule_check(self, after_s: float, activity_count: int, rounds: int) -> None:
         self.attempt.local(IdleChecks).add(self)
-        self._timer = self.attempt.worker.loop.call_later(after_s, self._check_idle, activity_count, rounds)
+        self._idle_timer = self.attempt.worker.loop.call_later(after_s, self._check_idle, activity_count, rounds)
 
-    def _disarm(self) -> None:
+    def _cancel_idle_check(self) -> None:
         """Cancel the scheduled idle check, if there is one."""
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer, self._awaits_replay = None, False
+        if self._idle_timer is not None:
+            self._idle_timer.cancel()
+            self._idle_timer, self._awaits_replay = None, False
             self.attempt.local(IdleChecks).remove(self)
 
     def _check_idle(self, activity_count: int, rounds: int) -> None:
@@ -565,13 +566,13 @@ class Hosted:
                 because a busy loop may not have run the code's tasks.
         """
         attempt = self.attempt
-        self._disarm()
-        if attempt.claim.is_over or not self._open or self._unclaimed:
+        self._cancel_idle_check()
+        if attempt.claim.is_over or not self._open_operations or self._withheld_outcomes:
             # The code is busy with something other than an operation. Its next activity schedules another check.
             return
         if activity_count != self._activity_count:
             self._schedule_check(_QUIET_S, self._activity_count, 0)
-        elif rounds < QUIET_ROUNDS:
+        elif rounds < SETTLE_ITERATIONS:
             self._schedule_check(0, activity_count, rounds + 1)
         elif attempt.cursor.is_caught_up:
             self._mark_idle()
@@ -583,9 +584,9 @@ class Hosted:
             attempt.pump()
 
     def _mark_idle(self) -> None:
-        if self._end_activity is not None:
-            self._end_activity()
-            self._end_activity = None
+        if self._end_busy is not None:
+            self._end_busy()
+            self._end_busy = None
 
     def _is_blocked(self) -> bool:
         """Guess whether nothing but the outcome of an operation can make the replayed code continue.
@@ -594,18 +595,18 @@ class Hosted:
         code would still make the recorded call. A wrong False delays the report by `_REPLAY_TIMEOUT_S`.
         """
         history, branches = self.attempt.history, self.attempt.scheduler.branches
-        records = [history.recorded.get(branch.position) for branch in self._open if branch.hosted is None]
+        records = [history.recorded.get(branch.position) for branch in self._open_operations if branch.hosted is None]
         # An operation without a recorded outcome may have been ended by an asyncio timer, which will fire again.
         for record in records:
             if record is not None and record.completed is None:
-                is_withdrawn = history.closed_as(record) == "cancelled"
+                is_withdrawn = history.closing_outcome_of(record) == "cancelled"
                 if is_withdrawn or (record.kind != "request" and None not in records):
                     return False
         others = (task for task in self.tasks if task not in self._callers and task not in branches)
         return all(task.done() or awaits_other_tasks(task) for task in others)
 
 
-def _collect(branch: Branch, caller: asyncio.Task[Any] | None) -> None:
+def _collect_branch(branch: Branch, caller: asyncio.Task[Any] | None) -> None:
     """Add an operation's branch to `operation_branches`, unless the calling task is cleaning up after a cancel."""
     collected = operation_branches.get()
     is_cleanup = caller is not None and caller.cancelling() > 0

@@ -29,7 +29,7 @@ class MixedUpError(Exception):
     """A call was, or would be, matched to the record of another task's call."""
 
 
-class IdenticalCalls:
+class CallLabels:
     """Assigns the labels for one set of identical calls, in one pass.
 
     Args:
@@ -38,40 +38,44 @@ class IdenticalCalls:
             are merely reusable in a retry.
 
     Attributes:
-        _free: the recorded calls that no call has claimed, by label, lowest number first.
-        _recorded: all recorded calls, by label.
-        _taken: the labels that are recorded, or were proposed in this pass.
+        _unclaimed_by_label: the recorded calls that no call has claimed, by label, lowest number first.
+        _recorded_by_label: all recorded calls, by label.
+        _used_labels: the labels that are recorded, or were proposed in this pass.
         _by_task, _by_kin, _at_birth: the recorded calls by (task id, turn), for each of the three ids of a `Lineage`.
         _by_subject: the unclaimed calls by subject digest, and then by label. Timeless digests begin with ``~``.
-        _visited: the (task, turn) of each call in this pass so far.
-        _guessed: for each record that was claimed despite another subject, the claiming task by the record's subject.
-        _unmatched: for each call that found no record with its subject, the calling task by that subject.
-        _next: the label for the next new call.
+        _called_turns: the (task, turn) of each call in this pass so far.
+        _guessing_task_by_subject: for each record that was claimed despite another subject, the claiming task by the
+            record's subject.
+        _unmatched_task_by_subject: for each call that found no record with its subject, the calling task by that
+            subject.
+        _next_label: the label for the next new call.
         _recorded_count: how many of these calls the earlier passes are known to have made.
-        _vacancies: how many of those left no record, and have not been made again yet.
+        _unrecorded_count: how many of those left no record, and have not been made again yet.
         _count: how many calls this pass has made.
     """
 
     def __init__(self, recorded: Iterable[IdenticalCall], is_kept: Callable[[IdenticalCall], bool]) -> None:
         self._is_kept = is_kept
-        self._free = {call.label: call for call in sorted(recorded, key=lambda call: (len(call.label), call.label))}
-        self._recorded, self._taken = dict(self._free), set(self._free)
+        self._unclaimed_by_label = {
+            call.label: call for call in sorted(recorded, key=lambda call: (len(call.label), call.label))
+        }
+        self._recorded_by_label, self._used_labels = dict(self._unclaimed_by_label), set(self._unclaimed_by_label)
         self._numbers = count(1)
-        self._by_task = {(call.task, call.turn): call for call in self._free.values()}
-        self._by_kin = {(call.kin, call.turn): call for call in self._free.values()}
-        self._at_birth: dict[tuple[str, str], list[IdenticalCall]] = {}
+        self._by_task = {(call.task, call.turn): call for call in self._unclaimed_by_label.values()}
+        self._by_kin = {(call.kin, call.turn): call for call in self._unclaimed_by_label.values()}
+        self._by_birth: dict[tuple[str, str], list[IdenticalCall]] = {}
         self._by_subject: dict[str, dict[str, IdenticalCall]] = {}
-        for call in self._free.values():
-            self._at_birth.setdefault((call.birth, call.turn), []).append(call)
+        for call in self._unclaimed_by_label.values():
+            self._by_birth.setdefault((call.birth, call.turn), []).append(call)
             for digest in (call.exact, f"~{call.timeless}") if call.exact else ():
                 self._by_subject.setdefault(digest, {})[call.label] = call
-        self._visited: set[tuple[str, str]] = set()
-        self._guessed: dict[str, str] = {}
-        self._unmatched: dict[str, str] = {}
-        self._next = self._number()
-        self._recorded_count = max((int(call.count_so_far) for call in self._free.values()), default=0)
+        self._called_turns: set[tuple[str, str]] = set()
+        self._guessing_task_by_subject: dict[str, str] = {}
+        self._unmatched_task_by_subject: dict[str, str] = {}
+        self._next_label = self._unused_number()
+        self._recorded_count = max((int(call.count_so_far) for call in self._unclaimed_by_label.values()), default=0)
         # A call leaves no record if its worker is lost while it runs, for example.
-        self._vacancies = self._recorded_count - len(self._free)
+        self._unrecorded_count = self._recorded_count - len(self._unclaimed_by_label)
         self._count = 0
 
     def has_replaced(self, caller: Lineage, turn: int, subject: Subject, label: str) -> bool:
@@ -80,8 +84,8 @@ class IdenticalCalls:
         The place is the same turn of the task that was created in the same order. Such code has taken another path than
         in the earlier attempt. `label` is the one that the call has claimed.
         """
-        in_same_place = self._at_birth.get((caller.birth, str(turn)), ())
-        is_new = label not in self._recorded or self._is_kept(self._recorded[label])
+        in_same_place = self._by_birth.get((caller.birth, str(turn)), ())
+        is_new = label not in self._recorded_by_label or self._is_kept(self._recorded_by_label[label])
         return is_new and any(
             earlier.timeless != subject.timeless and not self._is_kept(earlier) for earlier in in_same_place
         )
@@ -96,7 +100,7 @@ class IdenticalCalls:
     def peek(self, caller: Lineage, turn: int, subject: Subject) -> str:
         """Return the label that `claim` would return, without claiming it."""
         match = self._find(caller, turn, subject)
-        return self._next if match is None else match.label
+        return self._next_label if match is None else match.label
 
     def claim(self, caller: Lineage, turn: int, subject: Subject, proposed: str | None = None) -> str:
         """Return the label of the recorded call that matches a call, or else a new label.
@@ -107,29 +111,29 @@ class IdenticalCalls:
         Raises:
             MixedUpError: the call shows that tasks have got, or would get, each other's records.
         """
-        match = self._find(caller, turn, subject) if self._free else None
+        match = self._find(caller, turn, subject) if self._unclaimed_by_label else None
         if self._by_task:
-            self._check(caller.task, subject, match)
-            self._visited.add((caller.task, str(turn)))
+            self._check_for_mix_up(caller.task, subject, match)
+            self._called_turns.add((caller.task, str(turn)))
         self._count += 1
         if match is not None:
-            del self._free[match.label]
+            del self._unclaimed_by_label[match.label]
             for digest in (match.exact, f"~{match.timeless}") if match.exact else ():
                 del self._by_subject[digest][match.label]
             return match.label
-        self._vacancies -= 1
+        self._unrecorded_count -= 1
         if proposed is None:
-            label, self._next = self._next, self._number()
+            label, self._next_label = self._next_label, self._unused_number()
             return label
         label = proposed
-        while label in self._taken:
+        while label in self._used_labels:
             label += "+"
-        self._taken.add(label)
+        self._used_labels.add(label)
         return label
 
-    def _number(self) -> str:
+    def _unused_number(self) -> str:
         """Return the next number that is not in use as a label."""
-        return next(label for label in map(str, self._numbers) if label not in self._taken)
+        return next(label for label in map(str, self._numbers) if label not in self._used_labels)
 
     def _find(self, caller: Lineage, turn: int, subject: Subject) -> IdenticalCall | None:
         """Return the unclaimed recorded call that best matches a call; None if the call is new.
@@ -141,12 +145,12 @@ class IdenticalCalls:
         2. Another record with exactly this subject, if the work seems to have moved to this task.
         3. Likewise, a record whose subject differs only in dates and times.
         4. The task's own record after all, if only dates and times differ or if the code must replay it. In the second
-           case, a deploy may have reworded the prompt. That is a guess, which `_check` watches.
+           case, a deploy may have reworded the prompt. That is a guess, which `_check_for_mix_up` watches.
         """
         # `task_record` is what this task called in this turn before, and `own_record` is the same if it is unclaimed.
         # `is_similar` says that its subject differs at most in dates and times.
-        task_record = self._by_task.get((caller.task, str(turn))) or self._inherited(caller, str(turn))
-        own_record = task_record if task_record is not None and task_record.label in self._free else None
+        task_record = self._by_task.get((caller.task, str(turn))) or self._find_for_changed_task(caller, str(turn))
+        own_record = task_record if task_record is not None and task_record.label in self._unclaimed_by_label else None
         is_similar = own_record is not None and own_record.timeless == subject.timeless
         if (
             own_record is not None
@@ -156,12 +160,12 @@ class IdenticalCalls:
             return own_record
         has_other_work, has_vacancies = (
             task_record is not None and not is_similar,
-            self._vacancies > 0,
+            self._unrecorded_count > 0,
         )
         # Without a subject, only the task is a clue. If it has no record, the work of another task has moved here,
         # unless this may be one of the calls that left no record.
         if not subject.exact:
-            return own_record or (None if has_vacancies else next(iter(self._free.values()), None))
+            return own_record or (None if has_vacancies else next(iter(self._unclaimed_by_label.values()), None))
 
         def moved(digest: str, is_distinctive: bool) -> Iterator[IdenticalCall]:
             """Yield the unclaimed records with this subject digest that their own task is not expected to claim.
@@ -170,11 +174,11 @@ class IdenticalCalls:
             """
             for candidate in self._by_subject.get(digest, {}).values():
                 # Either the tasks have divided the work differently, or the record's task has passed it over.
-                is_abandoned = has_other_work or (candidate.task, candidate.turn) in self._visited
+                is_abandoned = has_other_work or (candidate.task, candidate.turn) in self._called_turns
                 # A task's first call may be one that left no record. It must not take the record of a task that exists
                 # in this pass, and may still come for it.
                 may_move = candidate.task != caller.task and (
-                    not has_vacancies or turn > 1 or caller.born.isdisjoint((candidate.task, candidate.kin))
+                    not has_vacancies or turn > 1 or caller.created_task_ids.isdisjoint((candidate.task, candidate.kin))
                 )
                 if is_abandoned or (is_distinctive and may_move):
                     yield candidate
@@ -185,7 +189,7 @@ class IdenticalCalls:
             match = next(moved(f"~{subject.timeless}", subject.has_clock), None)
         return match or (own_record if own_record is not None and (is_similar or self._is_kept(own_record)) else None)
 
-    def _inherited(self, caller: Lineage, turn: str) -> IdenticalCall | None:
+    def _find_for_changed_task(self, caller: Lineage, turn: str) -> IdenticalCall | None:
         """Return the recorded call that belongs to a task whose arguments have changed; None if there is none.
 
         The task is recognized by its arguments without dates and times, or else by the order of its creation, since a
@@ -194,13 +198,13 @@ class IdenticalCalls:
         candidate = self._by_kin.get((caller.kin, turn))
         if (
             candidate is None
-            and (in_same_place := self._at_birth.get((caller.birth, turn)))
-            and in_same_place[-1].kin not in caller.born
+            and (in_same_place := self._by_birth.get((caller.birth, turn)))
+            and in_same_place[-1].kin not in caller.created_task_ids
         ):
             candidate = in_same_place[-1]
-        return None if candidate is None or candidate.task in caller.born else candidate
+        return None if candidate is None or candidate.task in caller.created_task_ids else candidate
 
-    def _check(self, task: str, subject: Subject, match: IdenticalCall | None) -> None:
+    def _check_for_mix_up(self, task: str, subject: Subject, match: IdenticalCall | None) -> None:
         """Raise `MixedUpError` if a call shows that a record was wrongly assumed to be its own task's.
 
         Suppose task A asked about "x" in the first pass. In the replay, A asks about "new" and gets that record, as if
@@ -209,9 +213,12 @@ class IdenticalCalls:
         """
         if not subject.exact or (match is not None and match.timeless == subject.timeless):
             return
-        self._unmatched[subject.timeless] = task
+        self._unmatched_task_by_subject[subject.timeless] = task
         if match is not None:
-            self._guessed[match.timeless] = task
+            self._guessing_task_by_subject[match.timeless] = task
         for digest in (subject.timeless, *(() if match is None else (match.timeless,))):
-            if len({self._guessed.get(digest), self._unmatched.get(digest)} - {None}) > 1:
+            if (
+                len({self._guessing_task_by_subject.get(digest), self._unmatched_task_by_subject.get(digest)} - {None})
+                > 1
+            ):
                 raise MixedUpError

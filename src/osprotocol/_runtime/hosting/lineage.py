@@ -3,7 +3,7 @@
 In ``asyncio.gather(handle("a"), handle("b"))``, both tasks may send identical requests to a model, and a replay must
 give each its own answer. So a task gets ids that derive from its parent and from the data in its coroutine's arguments,
 here "a" and "b", or else from the order of its creation. asyncio reveals these only to a task factory, which
-`tracing_tasks` installs.
+`tracking_lineage` installs.
 
 Tasks that frameworks create get no ids, since their number may depend on what is replayed. They count as the task that
 encloses them. If a task is identified wrongly, `identical_calls.py` has only the subject of a call to go by, and
@@ -25,22 +25,22 @@ from osprotocol._foundation.packages import INSTRUMENTATION, package_of
 from osprotocol._foundation.tasks import is_eager
 from osprotocol._introspection.closures import variables_of_coroutine
 from osprotocol._introspection.stacks import StackEntry, callers, is_instrumentation
-from osprotocol._runtime.calls.describe import Scope
+from osprotocol._runtime.calls.describe import ModuleScope
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.core.branches import hosted_code
 from osprotocol._runtime.stored.fingerprints import IdenticalCall
 from osprotocol._runtime.subjects import short_digest, subject_of
-from osprotocol._runtime.watchers import on_library_task
-from osprotocol._values.identity.content import Content
-from osprotocol._values.inspection.kinds import LIVE, SCALARS, attributes_of, kind_of
+from osprotocol._runtime.watchers import library_task_callbacks
+from osprotocol._values.identity.content import ContentReader
+from osprotocol._values.inspection.kinds import LIVE_KINDS, SCALARS, attributes_of, kind_of
 from osprotocol.workflow import OwnCode, running
 
-_UNSTORED = 8
+_MAX_UNSTORED_CALLS = 8
 """How many operations without a record a task remembers for its next step."""
 # Limits on reading a coroutine's arguments: the items in each argument, the characters at each end of a string, and the
 # levels of coroutines that are passed to coroutines.
-_PARTS, _TEXT, _DEPTH = 200, 2_000, 3
-_CREATING = INSTRUMENTATION | {"asyncio", "anyio", "contextlib"}
+_MAX_PARTS, _MAX_CHARACTERS, _MAX_DEPTH = 200, 2_000, 3
+_TASK_CREATING_PACKAGES = INSTRUMENTATION | {"asyncio", "anyio", "contextlib"}
 """Packages that create a task on behalf of their caller, and so do not decide whose task it is."""
 
 
@@ -59,32 +59,45 @@ class Lineage:
         kin: the same without dates and times, which may differ in the next pass.
         birth: a digest of the task's index among its siblings, and of the indexes of its ancestors.
         count_by_call: how often the task has made each call.
-        unstored: the `IdenticalCall` of each recent operation that has no record to store it, such as `ctx.uuid()`. The
-            task's next step stores them. Each is a function, because it is completed when the record is written.
-        _children: how many children had each digest of arguments. Timeless digests begin with ``~``.
-        _count: the number of children.
+        unstored_calls: the `IdenticalCall` of each recent operation that has no record to store it, such as
+            `ctx.uuid()`. The task's next step stores them. Each is a function, because it is completed when the record
+            is written.
+        _child_count_by_digest: how many children had each digest of arguments. Timeless digests begin with ``~``.
+        _child_count: the number of children.
     """
 
-    __slots__ = ("_children", "_count", "birth", "born", "count_by_call", "kin", "scope", "task", "unstored")
+    __slots__ = (
+        "_child_count",
+        "_child_count_by_digest",
+        "birth",
+        "count_by_call",
+        "created_task_ids",
+        "kin",
+        "scope",
+        "task",
+        "unstored_calls",
+    )
 
-    def __init__(self, scope: Scope, born: set[str]) -> None:
-        self.scope, self.born = scope, born
+    def __init__(self, scope: ModuleScope, born: set[str]) -> None:
+        self.scope, self.created_task_ids = scope, born
         self.task = self.kin = self.birth = ""
         self.count_by_call: dict[str, int] = {}
-        self.unstored: deque[Callable[[], IdenticalCall]] = deque(maxlen=_UNSTORED)
-        self._children: Counter[str] = Counter()
-        self._count = 0
+        self.unstored_calls: deque[Callable[[], IdenticalCall]] = deque(maxlen=_MAX_UNSTORED_CALLS)
+        self._child_count_by_digest: Counter[str] = Counter()
+        self._child_count = 0
 
     def child(self, coroutine: Any) -> Lineage:
         """Count a new task that this one creates for a coroutine, and return the new task's lineage."""
-        child, subject = Lineage(self.scope, self.born), subject_of(self.arguments_of(coroutine))
-        self._count += 1
-        self._children.update((subject.exact, f"~{subject.timeless}"))
-        child.task = short_digest(f"{self.task} {subject.exact} {self._children[subject.exact]}".encode())
-        child.kin = short_digest(f"{self.kin}~{subject.timeless} {self._children[f'~{subject.timeless}']}".encode())
-        child.birth = short_digest(f"{self.birth}/{self._count}".encode())
-        child.unstored += self.unstored
-        self.born.update((child.task, child.kin))
+        child, subject = Lineage(self.scope, self.created_task_ids), subject_of(self.arguments_of(coroutine))
+        self._child_count += 1
+        self._child_count_by_digest.update((subject.exact, f"~{subject.timeless}"))
+        child.task = short_digest(f"{self.task} {subject.exact} {self._child_count_by_digest[subject.exact]}".encode())
+        child.kin = short_digest(
+            f"{self.kin}~{subject.timeless} {self._child_count_by_digest[f'~{subject.timeless}']}".encode()
+        )
+        child.birth = short_digest(f"{self.birth}/{self._child_count}".encode())
+        child.unstored_calls += self.unstored_calls
+        self.created_task_ids.update((child.task, child.kin))
         return child
 
     def arguments_of(self, coroutine: Any, depth: int = 0) -> list[Any]:
@@ -114,16 +127,20 @@ class Lineage:
         data: list[Any] = []
         object_attributes: list[Any] = []
         for value in values:
-            content = Content(_PARTS)
+            content = ContentReader(_MAX_PARTS)
             with suppress(Exception):  # Skip a value that is too large, or that a thread is changing.
-                json_data = content.read(value[:_TEXT] + value[_TEXT:][-_TEXT:] if type(value) is str else value)
-                data += [] if kind_of(value) in LIVE or not (json_data or json_data == 0) else [json_data]
+                json_data = content.read(
+                    value[:_MAX_CHARACTERS] + value[_MAX_CHARACTERS:][-_MAX_CHARACTERS:]
+                    if type(value) is str
+                    else value
+                )
+                data += [] if kind_of(value) in LIVE_KINDS or not (json_data or json_data == 0) else [json_data]
             for _, live in content.live:
-                if issubclass(type(live), Coroutine) and depth < _DEPTH:
+                if issubclass(type(live), Coroutine) and depth < _MAX_DEPTH:
                     data += self.arguments_of(live, depth + 1)
                 elif kind_of(live) == "object" and not self.scope.is_infrastructure(type(live).__module__):
                     # Release 0.2.0 identified a task differently if it had an object of an installed package.
-                    self.scope.note_new_marks(self.scope.is_library(type(live).__module__))
+                    self.scope.note_incompatible_lineage(self.scope.is_library(type(live).__module__))
                     object_attributes += [
                         attribute for attribute in attributes_of(live).values() if type(attribute) in SCALARS
                     ]
@@ -141,12 +158,12 @@ class _TaskFactory:
 
     Attributes:
         previous: the factory that the loop had before; None for asyncio's default.
-        users: how many blocks of `tracing_tasks` are open on the loop.
+        use_count: how many blocks of `tracking_lineage` are open on the loop.
     """
 
     def __init__(self, previous: Any) -> None:
         self.previous = previous
-        self.users = 0
+        self.use_count = 0
 
     def __getattr__(self, name: str) -> Any:
         # Forward attributes to the previous factory, except in hosted code. anyio bypasses a factory whose `__code__`
@@ -156,13 +173,19 @@ class _TaskFactory:
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
         hosted, parent = hosted_code.get(), lineage.get()
         if hosted is None or parent is None or not isinstance(running.get(), OwnCode):
-            return self._task(loop, coroutine, options)
-        is_user_task = _is_users_task(parent.scope, callers())
-        task = self._child(parent, loop, coroutine, options) if is_user_task else self._task(loop, coroutine, options)
+            return self._create_task(loop, coroutine, options)
+        is_user_task = _is_user_task(parent.scope, callers())
+        task = (
+            self._create_child_task(parent, loop, coroutine, options)
+            if is_user_task
+            else self._create_task(loop, coroutine, options)
+        )
         hosted.tasks.add(task)
         return task
 
-    def _child(self, parent: Lineage, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:
+    def _create_child_task(
+        self, parent: Lineage, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]
+    ) -> Any:
         """Create a task with a new lineage, as a child of `parent`."""
         child = parent.child(coroutine)
         # A task with an explicit context does not copy the current one, so the lineage is set in both.
@@ -171,11 +194,11 @@ class _TaskFactory:
                 options["context"].run(lineage.set, child)
         token = lineage.set(child)
         try:
-            return self._task(loop, coroutine, options)
+            return self._create_task(loop, coroutine, options)
         finally:
             lineage.reset(token)
 
-    def _task(self, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:
+    def _create_task(self, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:
         """Create a task as the loop would without this factory, but never an eager one in hosted code."""
         if self.previous is None or (is_hosted() and is_eager(loop)):
             return asyncio.Task(coroutine, loop=loop, **options)
@@ -187,13 +210,13 @@ def is_hosted() -> bool:
     return hosted_code.get() is not None and isinstance(running.get(), OwnCode)
 
 
-def _is_users_task(scope: Scope, stack: Iterable[StackEntry]) -> bool:
+def _is_user_task(scope: ModuleScope, stack: Iterable[StackEntry]) -> bool:
     """Guess from the stack whether the user's code is creating a task, and notify the watchers if a framework is.
 
-    The stack is read from the innermost frame outward, skipping the standard library and `_CREATING`. A frame of a
-    known framework means no, and any other coroutine means yes. Plain functions do not decide, because they may only
-    wrap `create_task`. So ``asyncio.gather(...)`` in the user's coroutine creates the user's tasks, but ``agent.run()``
-    does not.
+    The stack is read from the innermost frame outward, skipping the standard library and `_TASK_CREATING_PACKAGES`. A
+    frame of a known framework means no, and any other coroutine means yes. Plain functions do not decide, because they
+    may only wrap `create_task`. So ``asyncio.gather(...)`` in the user's coroutine creates the user's tasks, but
+    ``agent.run()`` does not.
     """
     has_library = False
     for caller in stack:
@@ -201,30 +224,32 @@ def _is_users_task(scope: Scope, stack: Iterable[StackEntry]) -> bool:
         if module == __name__ or (module, caller.function) == ("asyncio.events", "_run"):
             break  # The creator is a callback of the event loop, and not a coroutine.
         package = package_of(module)
-        has_library |= package in INSTRUMENTATION or (package not in _CREATING and scope.is_library(module))
-        if package == scope.package or not (package in _CREATING or package in sys.stdlib_module_names):
+        has_library |= package in INSTRUMENTATION or (
+            package not in _TASK_CREATING_PACKAGES and scope.is_library(module)
+        )
+        if package == scope.package or not (package in _TASK_CREATING_PACKAGES or package in sys.stdlib_module_names):
             if scope.is_infrastructure(module):
-                for watcher in on_library_task:
+                for watcher in library_task_callbacks:
                     watcher(module)
                 break
             if caller.is_async:
                 # Release 0.2.0 identified a task differently if a library was among its creators.
-                scope.note_new_marks(has_library)
+                scope.note_incompatible_lineage(has_library)
                 return True
     return False
 
 
 @contextmanager
-def tracing_tasks(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
+def tracking_lineage(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
     """Install the task factory on a loop for the duration of the block. Blocks may overlap."""
     current: Any = loop.get_task_factory()
     factory = current if isinstance(current, _TaskFactory) else _TaskFactory(current)
     loop.set_task_factory(factory)
-    factory.users += 1
+    factory.use_count += 1
     try:
         yield
     finally:
-        factory.users -= 1
+        factory.use_count -= 1
         # If someone else has installed a factory meanwhile, leave theirs in place.
-        if not factory.users and factory is loop.get_task_factory():
+        if not factory.use_count and factory is loop.get_task_factory():
             loop.set_task_factory(factory.previous)

@@ -23,15 +23,15 @@ from functools import cached_property, partial
 from typing import Any
 
 from osprotocol._lifecycle.formats import STABLE_REPLAY
-from osprotocol._lifecycle.positions import HOSTED, after, host_of
+from osprotocol._lifecycle.positions import HOSTED, host_of, next_position
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import Arguments
 from osprotocol._runtime.compat.old_journals import counts_generated_values
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
-from osprotocol._runtime.hosting.identical_calls import IdenticalCalls, MixedUpError
+from osprotocol._runtime.hosting.identical_calls import CallLabels, MixedUpError
 from osprotocol._runtime.hosting.lineage import Lineage, lineage
-from osprotocol._runtime.hosting.stored import Stored
+from osprotocol._runtime.hosting.stored import HostedHistory
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import IdenticalCall
 from osprotocol._runtime.stored.markers import AdapterPath
@@ -40,7 +40,7 @@ from osprotocol.workflow import Workflow, step_definition
 
 _NUMBER_BYTES = 5
 """How many bytes of the digest make up a branch number."""
-_IDENTIFYING = {
+_IDENTIFYING_INDEXES = {
     "ctx.wait_for_approval": (0, 2),
     "ctx.wait_for_input": (0,),
     "ctx.wait_for_message": (0, 2),
@@ -48,7 +48,7 @@ _IDENTIFYING = {
     "ctx.host": (1,),
 }
 """The indexes of the arguments that identify an operation. For operations that are not listed, all arguments do."""
-_TRACELESS = frozenset(("ctx.log", "ctx.report_progress", "ctx.publish", "call.reply", "call.reject"))
+_UNMATCHED_OPERATIONS = frozenset(("ctx.log", "ctx.report_progress", "ctx.publish", "call.reply", "call.reject"))
 """Operations that a replay does not match with records, so that their labels need not be stored."""
 
 subject_of_next: contextvars.ContextVar[Subject | None] = contextvars.ContextVar("osprotocol_subject", default=None)
@@ -69,8 +69,8 @@ class Numbering:
 
     def __init__(self, attempt: Attempt, position: str) -> None:
         self._attempt, self.position = attempt, position
-        self._identical_calls: dict[str, IdenticalCalls] = {}
-        self.stored = attempt.local(Stored).read(attempt.history)
+        self._identical_calls: dict[str, CallLabels] = {}
+        self.stored = attempt.local(HostedHistory).read(attempt.history)
         self.root = Lineage(attempt.caller.scope, set())
 
     @property
@@ -81,31 +81,31 @@ class Numbering:
     def prefix_of(self, name: str, arguments: Any) -> tuple[str, Callable[[], IdenticalCall] | None]:
         """Count a call of an awaited operation, and return its prefix and what its records must store about it.
 
-        The second value is as in `_claim`. A nested `ctx.host` without a key has its coroutine's arguments as its
+        The second value is as in `_claim_label`. A nested `ctx.host` without a key has its coroutine's arguments as its
         subject.
         """
         subject = subject_of_next.get()
         if subject is None and name == "ctx.host" and arguments[1] is None:
             subject = subject_of(self.root.arguments_of(arguments[0]))
-        prefix, identical_call = self._prefix(name, arguments, subject or Subject())
+        prefix, identical_call = self._claim_prefix(name, arguments, subject or Subject())
         if identical_call and subject and name == "ctx.host":
-            self._keep_job(identical_call)
+            self._store_job(identical_call)
         return prefix, identical_call
 
-    def _keep_job(self, identical_call: Callable[[], IdenticalCall]) -> None:
+    def _store_job(self, identical_call: Callable[[], IdenticalCall]) -> None:
         """Store the label of a job at once, if other tasks exist and the workflow is not already past this code."""
         # After a crash, another task could arrive first and take the label, and with it the keys of the job's steps.
-        if self.root.born and not self.was_passed:
-            self.stored.keep_job(self._attempt, self.position, identical_call())
+        if self.root.created_task_ids and not self.was_passed:
+            self.stored.store_job(self._attempt, self.position, identical_call())
 
     def prefix_of_value(self, name: str, arguments: Any) -> str:
         """Count a call of an operation that returns immediately, such as `ctx.uuid()`, and return its prefix.
 
         Its label is stored with the next step of the calling task.
         """
-        prefix, identical_call = self._prefix(name, arguments, Subject())
-        if identical_call and name not in _TRACELESS:
-            self.caller.unstored.append(identical_call)
+        prefix, identical_call = self._claim_prefix(name, arguments, Subject())
+        if identical_call and name not in _UNMATCHED_OPERATIONS:
+            self.caller.unstored_calls.append(identical_call)
         return prefix
 
     def label(self, kind: str, subject: Subject, proposed: str) -> str:
@@ -113,10 +113,10 @@ class Numbering:
 
         A new job gets the `proposed` label, made unique. Only jobs of the same `kind` are compared.
         """
-        label, identical_call = self._claim(f"label {kind}", subject, proposed)
+        label, identical_call = self._claim_label(f"label {kind}", subject, proposed)
         if identical_call:
-            self.caller.unstored.append(identical_call)
-            self._keep_job(identical_call)
+            self.caller.unstored_calls.append(identical_call)
+            self._store_job(identical_call)
         return label
 
     def knows(self, name: str, arguments: Any, content: Any = None) -> bool:
@@ -162,7 +162,7 @@ class Numbering:
             if own_record
             else [record for position, record in self.records.items() if position.startswith(prefix)]
         )
-        reusable_ids = () if host_of(f"{prefix}1") in self._attempt.matcher.diverged else history.reusable.by_id
+        reusable_ids = () if host_of(f"{prefix}1") in self._attempt.matcher.diverged_hosts else history.reusable.by_id
         return [
             record
             for record in candidates
@@ -186,24 +186,26 @@ class Numbering:
         caller, history = self.caller, self._attempt.history
         if not history.has_operations:
             return None
-        identifying, subject = self._arguments(name, arguments), subject_of(content)
+        identifying, subject = self._identifying_arguments(name, arguments), subject_of(content)
         digests = identifying.digest, identifying.old_digests.second_release
         for call in dict.fromkeys(f"{name} {digest}" for digest in digests):
             label = self._identical_calls_of(call).peek(caller, caller.count_by_call.get(call, 0) + 1, subject)
-            if self.stored.knows_branch(prefix := self._numbered(call, label)):
+            if self.stored.knows_branch(prefix := self._prefix_for_label(call, label)):
                 return prefix
         return None
 
-    def _arguments(self, name: str, arguments: Any) -> Arguments:
+    def _identifying_arguments(self, name: str, arguments: Any) -> Arguments:
         """Return the arguments that identify an operation, from whose digest its position derives.
 
         If the journal has this call under the digest of release 0.2.0, they are returned as that release read them.
         """
         identifying, history = Arguments(_identifying(name, arguments), {}), self._attempt.history
         if identifying.has_legacy_digest and history.has_operations:
-            call = f"{name} {identifying.released.digest}"
-            if self._kind_of(call) in history.identical_calls or self.stored.knows_branch(self._numbered(call, "1")):
-                return identifying.released
+            call = f"{name} {identifying.legacy_form.digest}"
+            if self._kind_of(call) in history.identical_calls or self.stored.knows_branch(
+                self._prefix_for_label(call, "1")
+            ):
+                return identifying.legacy_form
         return identifying
 
     @property
@@ -216,7 +218,7 @@ class Numbering:
     @property
     def was_passed(self) -> bool:
         """Whether an earlier pass has continued beyond the outermost `ctx.host` around this code."""
-        return self._attempt.history.has_passed(after(host_of(self.position) or self.position))
+        return self._attempt.history.has_passed(next_position(host_of(self.position) or self.position))
 
     @property
     def has_old_steps(self) -> bool:
@@ -227,24 +229,26 @@ class Numbering:
         is_old = self.stored.old_hosts.get(host_of(self.position) or self.position)
         return self.was_passed if is_old is None else is_old
 
-    def _prefix(self, name: str, arguments: Any, subject: Subject) -> tuple[str, Callable[[], IdenticalCall] | None]:
-        """Count a call, and return its prefix and what its records must store about it, as `_claim` does."""
-        identifying, history = self._arguments(name, arguments), self._attempt.history
+    def _claim_prefix(
+        self, name: str, arguments: Any, subject: Subject
+    ) -> tuple[str, Callable[[], IdenticalCall] | None]:
+        """Count a call, and return its prefix and what its records must store about it, as `_claim_label` does."""
+        identifying, history = self._identifying_arguments(name, arguments), self._attempt.history
         call = f"{name} {identifying.digest}"
-        label, identical_call = self._claim(call, subject)
-        prefix = self._numbered(call, label)
+        label, identical_call = self._claim_label(call, subject)
+        prefix = self._prefix_for_label(call, label)
         # A worker of release 0.2.0 would compute another position, so it must not take this run.
-        if identifying.has_legacy_digest and name not in _TRACELESS and not self.stored.knows_branch(prefix):
+        if identifying.has_legacy_digest and name not in _UNMATCHED_OPERATIONS and not self.stored.knows_branch(prefix):
             self._attempt.write_buffer.require_format(STABLE_REPLAY)
         needs_no_fallback = not history.has_operations or self.stored.knows_branch(prefix)
         # Release 62416b8 digested some arguments differently, so the record may be under another number.
         if not needs_no_fallback and identifying.old_digests.second_release != identifying.digest:
             call = f"{name} {identifying.old_digests.second_release}"
-            old_prefix = self._numbered(call, self._claim(call, Subject())[0])
+            old_prefix = self._prefix_for_label(call, self._claim_label(call, Subject())[0])
             return (old_prefix, None) if self.stored.knows_branch(old_prefix) else (prefix, identical_call)
         return prefix, identical_call
 
-    def _claim(
+    def _claim_label(
         self, call: str, subject: Subject, proposed: str | None = None
     ) -> tuple[str, Callable[[], IdenticalCall] | None]:
         """Count a call of the current task, and return its label and a function that returns its `IdenticalCall`.
@@ -269,8 +273,8 @@ class Numbering:
             )
             raise asyncio.CancelledError("the run no longer runs here") from None
         if self._attempt.history.reusable and self._identical_calls_of(call).has_replaced(caller, turn, subject, label):
-            self._attempt.matcher.diverged.add(host_of(self.position) or self.position)
-        if not (subject.exact or self.root.born):
+            self._attempt.matcher.diverged_hosts.add(host_of(self.position) or self.position)
+        if not (subject.exact or self.root.created_task_ids):
             return label, None  # No other task runs concurrently, so the order of arrival is the same in every pass.
         identical_call = IdenticalCall(
             self._kind_of(call),
@@ -283,26 +287,26 @@ class Numbering:
             subject.timeless,
         )
         return label, partial(
-            self._stored if self.root.scope.has_new_marks else IdenticalCalls.with_count,
+            self._with_count_in_new_format if self.root.scope.has_incompatible_lineage else CallLabels.with_count,
             self._identical_calls[call],
             identical_call,
         )
 
-    def _stored(self, identical_calls: IdenticalCalls, identical_call: IdenticalCall) -> IdenticalCall:
+    def _with_count_in_new_format(self, identical_calls: CallLabels, identical_call: IdenticalCall) -> IdenticalCall:
         """Return an `IdenticalCall` for a record, and keep release 0.2.0, which would misread it, away from the run."""
         self._attempt.write_buffer.require_format(STABLE_REPLAY)
         return identical_calls.with_count(identical_call)
 
-    def _identical_calls_of(self, call: str) -> IdenticalCalls:
+    def _identical_calls_of(self, call: str) -> CallLabels:
         """Return the object that labels this call and those identical to it. The first use reads the journal."""
         identical_calls, history = self._identical_calls.get(call), self._attempt.history
         if identical_calls is None:
             stored = self.stored
             from_records = history.identical_calls.get(self._kind_of(call), {}) if history.identical_calls else {}
             from_jobs = stored.jobs.get(self._kind_of(call), {}) if stored.jobs else {}
-            identical_calls = IdenticalCalls(
+            identical_calls = CallLabels(
                 (from_jobs | from_records).values(),
-                lambda identical_call: identical_call.label not in from_records or stored.keeps(identical_call),
+                lambda identical_call: identical_call.label not in from_records or stored.must_replay(identical_call),
             )
             self._identical_calls[call] = identical_calls
         return identical_calls
@@ -311,7 +315,7 @@ class Numbering:
         """Return the `IdenticalCall.kind` of a call: a digest that all identical calls in this `ctx.host` share."""
         return short_digest(f"{self.position} {call}".encode())
 
-    def _numbered(self, call: str, label: str) -> str:
+    def _prefix_for_label(self, call: str, label: str) -> str:
         """Return the prefix for a call and its label."""
         digest = hashlib.sha256(f"{call} {label}".encode()).digest()
         return f"{self.position}.{HOSTED + int.from_bytes(digest[:_NUMBER_BYTES])}."
@@ -320,7 +324,10 @@ class Numbering:
 def _identifying(name: str, arguments: Any) -> tuple[Any, ...]:
     """Return the arguments that identify an operation."""
     return tuple(
-        map(_identity_of, [arguments[index] for index in _IDENTIFYING[name]] if name in _IDENTIFYING else arguments)
+        map(
+            _identity_of,
+            [arguments[index] for index in _IDENTIFYING_INDEXES[name]] if name in _IDENTIFYING_INDEXES else arguments,
+        )
     )
 
 

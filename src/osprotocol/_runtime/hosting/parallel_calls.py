@@ -20,20 +20,20 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 from osprotocol._lifecycle.formats import FINISHED_WORK
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.start_barrier import QUIET_ROUNDS
+from osprotocol._runtime.core.start_barrier import SETTLE_ITERATIONS
 from osprotocol._runtime.hosting.hosted import Hosted, hosting, operation_branches
 
 T = TypeVar("T")
 
-_HELD = "held"
+_HOLD_FIELD = "held"
 """The field of a failed tool call's record that stores its `_Hold`."""
 _POLL_S = 0.05
 """How often a hold checks its steps. It must poll, because nothing wakes it when a pause keeps an outcome back."""
 _MIDDLEWARE_CHECK_S = 0.002
-_MIDDLEWARE_CHECKS = 1_000
+_MAX_MIDDLEWARE_CHECKS = 1_000
 """How many times a hold checks on middleware, `_MIDDLEWARE_CHECK_S` apart, before it stops waiting."""
 _CANCEL_CHECK_S = 0.01
-_CANCEL_CHECKS = 100
+_MAX_CANCEL_CHECKS = 100
 """If the framework has not cancelled the other calls after this many checks, `_CANCEL_CHECK_S` apart, it has handled
 the error, and those calls may continue."""
 
@@ -74,18 +74,18 @@ def wake_held_errors(attempt: Attempt) -> None:
 
 
 @dataclass(eq=False)
-class _Call:
+class _ToolCall:
     """One tool call, including its middleware.
 
     Attributes:
-        stored: what the call's error waited for in an earlier pass; no steps if it was not held.
+        stored_hold: what the call's error waited for in an earlier pass; no steps if it was not held.
         branches: the branches of the operations that the call has started.
     """
 
-    stored: _Hold
+    stored_hold: _Hold
     branches: list[Branch] = field(default_factory=list)
 
-    def has_any(self, positions: Iterable[str]) -> bool:
+    def owns_any(self, positions: Iterable[str]) -> bool:
         """Return whether any of the steps at these positions belongs to this call, perhaps in a nested agent."""
         prefixes = tuple(branch.prefix for branch in self.branches)
         return any(position.startswith(prefixes) for position in positions)
@@ -102,14 +102,14 @@ class ParallelCalls:
     Attributes:
         _calls: all calls so far.
         _running: the calls that have neither returned nor failed.
-        _failed: how many calls have an error that is held, or that waits for an earlier error's hold.
+        _failed_count: how many calls have an error that is held, or that waits for an earlier error's hold.
         _reopened: exists while the calls may start nothing new, and is resolved when they may again.
     """
 
     def __init__(self) -> None:
-        self._calls: list[_Call] = []
-        self._running: set[_Call] = set()
-        self._failed = 0
+        self._calls: list[_ToolCall] = []
+        self._running: set[_ToolCall] = set()
+        self._failed_count = 0
         self._reopened: asyncio.Future[None] | None = None
 
     async def run(
@@ -127,17 +127,17 @@ class ParallelCalls:
         # In code mode, one tool calls others. An inner call's error goes to that code, and cancels nothing.
         if hosted is None or is_inside_call:
             return await make_call()
-        call = _Call(_Hold(**record.fields.get(_HELD, {"steps": []})))
+        call = _ToolCall(_Hold(**record.fields.get(_HOLD_FIELD, {"steps": []})))
         try:
-            return await self._tracked(call, make_call)
+            return await self._run_tracked(call, make_call)
         except handled:
             raise
         except Exception:
-            if self._running or self._reopened or call.stored.steps:
+            if self._running or self._reopened or call.stored_hold.steps:
                 await self._hold(hosted, call, record)
             raise
 
-    async def _tracked(self, call: _Call, make_call: Callable[[], Awaitable[T]]) -> T:
+    async def _run_tracked(self, call: _ToolCall, make_call: Callable[[], Awaitable[T]]) -> T:
         """Make a call, and collect the branches of the operations that it starts."""
         outer = operation_branches.set(call.branches)
         self._calls.append(call)
@@ -156,35 +156,35 @@ class ParallelCalls:
 
     # ------------------------------------------------------------------ holding
 
-    async def _hold(self, hosted: Hosted, call: _Call, record: StoredCall) -> None:
+    async def _hold(self, hosted: Hosted, call: _ToolCall, record: StoredCall) -> None:
         """Wait until a call's error may be raised. The first error is raised first, as it would be without a hold."""
         attempt = hosted.attempt
-        self._failed += 1
+        self._failed_count += 1
         try:
             await _wait_for_middleware(hosted, lambda: self._has_overtaken(attempt, call))
             while self._reopened is not None:
                 await asyncio.wait((self._reopened,))
             self._reopened = attempt.worker.loop.create_future()
-            attempt.barrier.bar(self._includes)
+            attempt.barrier.block_matching(self._includes)
             try:
-                await self._wait_and_record(hosted, call.stored, record)
+                await self._wait_and_record(hosted, call.stored_hold, record)
             finally:
                 self._reopen_after_cancel(attempt)
         finally:
-            self._failed -= 1
+            self._failed_count -= 1
 
-    def _has_overtaken(self, attempt: Attempt, call: _Call) -> bool:
+    def _has_overtaken(self, attempt: Attempt, call: _ToolCall) -> bool:
         """Return whether this replayed error has arrived before another call's error that had waited for it.
 
         In the earlier pass, the other call failed first, and its hold waited for a step of this call. A replay must
         raise the errors in that order again, although the other one is still in its middleware.
         """
-        awaited = (position for other in self._running for position in other.stored.steps)
-        return call.has_any(position for position in awaited if _has_own_outcome(attempt, position))
+        awaited = (position for other in self._running for position in other.stored_hold.steps)
+        return call.owns_any(position for position in awaited if _has_deliverable_outcome(attempt, position))
 
     def _is_passing_on(self, steps: set[str]) -> bool:
         """Return whether the outcome of any of these steps is still on its way through its call's middleware."""
-        return any(call.has_any(steps) and not call.has_open_operation for call in self._running)
+        return any(call.owns_any(steps) and not call.has_open_operation for call in self._running)
 
     async def _wait_and_record(self, hosted: Hosted, stored: _Hold, record: StoredCall) -> None:
         """Wait for the other calls' steps and middleware, and store in the record what was waited for.
@@ -193,7 +193,7 @@ class ParallelCalls:
         """
         attempt = hosted.attempt
         awaits_cancel = stored.was_cancelled and _is_cancelled_again(attempt, stored)
-        steps = {position for position in stored.steps if awaits_cancel or _has_own_outcome(attempt, position)}
+        steps = {position for position in stored.steps if awaits_cancel or _has_deliverable_outcome(attempt, position)}
         try:
             if awaits_cancel:
                 # The earlier pass never raised this error, so wait until the same cancel arrives again.
@@ -201,9 +201,9 @@ class ParallelCalls:
             await self._wait_for_steps(attempt, steps)
             await _wait_for_middleware(hosted, lambda: self._is_passing_on(steps))
         except asyncio.CancelledError:
-            _store(attempt, record, stored, _Hold(sorted(steps), was_cancelled=bool(steps)))
+            _store_hold(attempt, record, stored, _Hold(sorted(steps), was_cancelled=bool(steps)))
             raise
-        _store(attempt, record, stored, _Hold(sorted(steps)))
+        _store_hold(attempt, record, stored, _Hold(sorted(steps)))
 
     async def _wait_for_steps(self, attempt: Attempt, steps: set[str]) -> None:
         """Wait until the recorded outcomes of `steps` are delivered, and no step of the calls is running.
@@ -227,19 +227,19 @@ class ParallelCalls:
     def _reopen_after_cancel(self, attempt: Attempt) -> None:
         """Let the calls start new work again, once the framework has had time to cancel them."""
         loop = attempt.worker.loop
-        end_busy = attempt.scheduler.expect(attempt.pump, is_busy=True, for_outcome=False)
+        end_busy = attempt.scheduler.track_work(attempt.pump, is_busy=True, for_outcome=False)
 
         def check(number: int) -> None:
-            has_calls = self._running or self._failed
-            if number < QUIET_ROUNDS:  # A call that was waiting for a concurrency limit may still arrive.
+            has_calls = self._running or self._failed_count
+            if number < SETTLE_ITERATIONS:  # A call that was waiting for a concurrency limit may still arrive.
                 loop.call_soon(check, number + 1)
-            elif has_calls and number < QUIET_ROUNDS + _CANCEL_CHECKS:
+            elif has_calls and number < SETTLE_ITERATIONS + _MAX_CANCEL_CHECKS:
                 loop.call_later(_CANCEL_CHECK_S, check, number + 1)
             else:
                 assert self._reopened is not None
                 self._reopened.set_result(None)
                 self._reopened = None
-                attempt.barrier.unbar(self._includes)
+                attempt.barrier.unblock_matching(self._includes)
                 loop.call_soon(end_busy)
 
         check(0)
@@ -266,7 +266,7 @@ async def _wait_for_change(attempt: Attempt, branches: list[Branch], *, is_busy:
     With `is_busy`, the run cannot be parked meanwhile.
     """
     loop = attempt.worker.loop
-    end_wait = attempt.scheduler.expect(attempt.pump, is_busy=is_busy, for_outcome=False)
+    end_wait = attempt.scheduler.track_work(attempt.pump, is_busy=is_busy, for_outcome=False)
     tasks = [branch.task for branch in branches if branch.task is not None]
     wakeup = loop.create_future()
     attempt.local(_Wakeups).add(wakeup)
@@ -283,14 +283,14 @@ async def _wait_for_middleware(hosted: Hosted, is_working: Callable[[], bool]) -
 
     Middleware may use a thread, so a few iterations of the event loop are not enough. It may also sleep for long.
     """
-    for number in range(QUIET_ROUNDS + _MIDDLEWARE_CHECKS):
+    for number in range(SETTLE_ITERATIONS + _MAX_MIDDLEWARE_CHECKS):
         if not is_working():
             return
         hosted.note_activity()
-        await asyncio.sleep(0 if number < QUIET_ROUNDS else _MIDDLEWARE_CHECK_S)
+        await asyncio.sleep(0 if number < SETTLE_ITERATIONS else _MIDDLEWARE_CHECK_S)
 
 
-def _has_own_outcome(attempt: Attempt, position: str) -> bool:
+def _has_deliverable_outcome(attempt: Attempt, position: str) -> bool:
     """Return whether the journal has an outcome of a step that the code can receive. A withdrawn step has none."""
     step = attempt.history.recorded.get(position)
     return step is not None and step.completed is not None and not step.was_withdrawn
@@ -302,8 +302,8 @@ def _is_cancelled_again(attempt: Attempt, hold: _Hold) -> bool:
     return attempt.history.cancel.at is not None or any(step.was_withdrawn for step in steps)
 
 
-def _store(attempt: Attempt, record: StoredCall, stored: _Hold, hold: _Hold) -> None:
+def _store_hold(attempt: Attempt, record: StoredCall, stored: _Hold, hold: _Hold) -> None:
     """Store a hold in the call's record, unless it equals the `stored` one or the run has left this worker."""
     if hold != stored and not attempt.claim.is_over:
         attempt.write_buffer.require_format(FINISHED_WORK)
-        record.update(**{_HELD: hold._asdict()})
+        record.update(**{_HOLD_FIELD: hold._asdict()})

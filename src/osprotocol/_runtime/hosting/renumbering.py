@@ -3,8 +3,8 @@
 A hosted position derives from the call's arguments, so even a harmless edit moves the call: ``ctx.sleep(60)`` that
 becomes ``ctx.sleep(90)``, a reworded question, or a new field with a default. The replay then has an unclaimed record
 at one position, and a new call waiting at another. Once no other call can claim the record, `renumber` swaps the two
-positions, and a `Swap` marker in the journal repeats that in later passes. The call then starts over, and is compared
-with the record like any other.
+positions, and a `PositionSwap` marker in the journal repeats that in later passes. The call then starts over, and is
+compared with the record like any other.
 
 If no call fits, the run stops with a mismatch. A wrong swap would give a call the outcome of another, so ambiguous
 cases are left to that mismatch too.
@@ -19,7 +19,7 @@ from osprotocol._runtime.calls.compare import is_edit_of
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.stored.markers import Swap
+from osprotocol._runtime.stored.markers import PositionSwap
 
 
 class Renumbered(BaseException):
@@ -32,11 +32,11 @@ class Swaps:
     A *derived* position is the one that a call's arguments lead to, and a *current* one is where the swaps have put it.
 
     Args:
-        stored: the run's `Swap` markers, each with its position.
+        stored: the run's `PositionSwap` markers, each with its position.
         host: the position of the `ctx.host`.
     """
 
-    def __init__(self, stored: list[tuple[str, Swap]], host: str) -> None:
+    def __init__(self, stored: list[tuple[str, PositionSwap]], host: str) -> None:
         self._current_by_derived: dict[str, str] = {}
         self._derived_by_current: dict[str, str] = {}
         self._count = 0
@@ -51,7 +51,7 @@ class Swaps:
 
     def add(self, attempt: Attempt, position: str, other: str) -> None:
         """Swap two positions, and record that in the journal for later passes."""
-        attempt.journal.mark(other, Swap(self._count, position))
+        attempt.journal.mark(other, PositionSwap(self._count, position))
         self._swap(position, other)
 
     def _swap(self, position: str, other: str) -> None:
@@ -74,13 +74,13 @@ def renumber(attempt: Attempt, swaps: Swaps, missing: Recorded) -> bool:
     call_by_branch = {
         branch: call for branch in attempt.scheduler.branches.values() if (call := new_calls.get(branch.position))
     }
-    is_answered = missing.completed is None and history.closed_as(missing) is not None
+    is_answered = missing.completed is None and history.closing_outcome_of(missing) is not None
     if is_answered and any(call.kind in ("step", "child") for call in call_by_branch.values()):
         # The record is a request with an unread answer, which may have been meant to decide about that new step.
         return False
     for branch, call in call_by_branch.items():
         if group_of(branch.position) == host and branch.wait is not None and is_edit_of(call, missing):
-            if call.ignores_changes(missing) and _have_other(call_by_branch.values(), call, missing):
+            if call.ignores_changes(missing) and _has_other_candidate(call_by_branch.values(), call, missing):
                 # Several calls differ only in ignored arguments, so it is unknown which of them the record belongs to.
                 continue
             swaps.add(attempt, branch.position, missing.position)
@@ -91,6 +91,6 @@ def renumber(attempt: Attempt, swaps: Swaps, missing: Recorded) -> bool:
     return False
 
 
-def _have_other(calls: Iterable[OperationCall], call: OperationCall, missing: Recorded) -> bool:
+def _has_other_candidate(calls: Iterable[OperationCall], call: OperationCall, missing: Recorded) -> bool:
     """Return whether a call with another digest than `call` could also be an edit of the `missing` record."""
     return any(other.digest != call.digest and is_edit_of(other, missing) for other in calls)

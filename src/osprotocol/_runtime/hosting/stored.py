@@ -13,16 +13,16 @@ from __future__ import annotations
 from functools import cached_property
 
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
-from osprotocol._lifecycle.positions import furthest
+from osprotocol._lifecycle.positions import last_operation_by_branch
 from osprotocol._runtime.compat import old_journals
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.stored.fingerprints import IdenticalCall
-from osprotocol._runtime.stored.markers import HostedJob, Swap
+from osprotocol._runtime.stored.markers import HostedJob, PositionSwap
 from osprotocol._runtime.subjects import IdenticalCallIndex, index_identical_calls
 
 
-class Stored:
+class HostedHistory:
     """The index of one attempt, which `attempt.local` creates. Call `read` before anything else.
 
     Attributes:
@@ -34,24 +34,24 @@ class Stored:
 
     def __init__(self) -> None:
         self.jobs: IdenticalCallIndex = {}
-        self.swaps: list[tuple[str, Swap]] = []
+        self.swaps: list[tuple[str, PositionSwap]] = []
         self._is_read = False
 
-    def read(self, history: History) -> Stored:
+    def read(self, history: History) -> HostedHistory:
         """Read the history's markers unless that was already done, and return this object."""
         if not self._is_read:
             self._is_read = True
             self._history = history
-            index_identical_calls((job.identical_call for _, job in history.markers.of(HostedJob)), self.jobs)
-            self.swaps = list(history.markers.of(Swap))
+            index_identical_calls((job.identical_call for _, job in history.markers.of_class(HostedJob)), self.jobs)
+            self.swaps = list(history.markers.of_class(PositionSwap))
         return self
 
-    def keep_job(self, attempt: Attempt, host: str, identical_call: IdenticalCall) -> None:
+    def store_job(self, attempt: Attempt, host: str, identical_call: IdenticalCall) -> None:
         """Record a job's label in a marker at the position `host`, unless the journal already has it.
 
         This must precede the job's first effect, because the idempotency keys of its steps depend on the label.
         """
-        if not (_has(self._history.identical_calls, identical_call) or _has(self.jobs, identical_call)):
+        if not (_is_indexed(self._history.identical_calls, identical_call) or _is_indexed(self.jobs, identical_call)):
             attempt.write_buffer.require_format(SAFE_RECOVERY)
             attempt.journal.mark(host, HostedJob(identical_call))
 
@@ -59,9 +59,9 @@ class Stored:
         """Return whether an earlier pass or attempt recorded anything in the branch with this prefix."""
         return prefix.removesuffix(".") in self._branches
 
-    def keeps(self, identical_call: IdenticalCall) -> bool:
+    def must_replay(self, identical_call: IdenticalCall) -> bool:
         """Return whether a call is stored in a record that still has its position, so that a replay must repeat it."""
-        return _has(self._kept_identical_calls, identical_call)
+        return _is_indexed(self._kept_identical_calls, identical_call)
 
     @cached_property
     def old_hosts(self) -> dict[str, bool]:
@@ -72,7 +72,7 @@ class Stored:
     def _branches(self) -> dict[str, int]:
         """The branches that have records, including those that a retry has set aside. Only the keys are used."""
         leftovers = (*self._history.reusable, *self._history.undone)
-        return furthest([*self._history.recorded, *(record.position for record in leftovers)])
+        return last_operation_by_branch([*self._history.recorded, *(record.position for record in leftovers)])
 
     @cached_property
     def _kept_identical_calls(self) -> IdenticalCallIndex:
@@ -82,6 +82,6 @@ class Stored:
         return kept
 
 
-def _has(index: IdenticalCallIndex, identical_call: IdenticalCall) -> bool:
+def _is_indexed(index: IdenticalCallIndex, identical_call: IdenticalCall) -> bool:
     """Return whether an index has a call of the same kind and label."""
     return identical_call.label in index.get(identical_call.kind, ())

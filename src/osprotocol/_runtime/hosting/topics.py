@@ -6,8 +6,8 @@ as the prompt, and two things derive from it. The `Subject` tells identical call
 covers the content of the enclosing agents, and becomes part of the fingerprint of each step.
 
 A topic omits dates and times, so "report for May 1" and "report for May 2" have the same one. Such a topic begins with
-`BLURRED`, and a retry asks a person before it reuses the outcome at another position. A topic that changes needlessly
-makes a retry execute the agent's steps again.
+`TIMELESS_TOPIC_PREFIX`, and a retry asks a person before it reuses the outcome at another position. A topic that
+changes needlessly makes a retry execute the agent's steps again.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ from __future__ import annotations
 from contextvars import ContextVar
 from typing import Any, NamedTuple
 
-from osprotocol._runtime.calls.describe import BLURRED
+from osprotocol._runtime.calls.describe import TIMELESS_TOPIC_PREFIX
 from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._runtime.subjects import Subject, short_digest, subject_of
-from osprotocol._values.identity.content import Content
+from osprotocol._values.identity.content import ContentReader
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
 
 
@@ -27,12 +27,12 @@ class Topic(NamedTuple):
 
     Attributes:
         portable: the digest that is recorded.
-        released: the digest that release 0.2.0 computed, to match its records. It differs for values such as data
+        legacy: the digest that release 0.2.0 computed, to match its records. It differs for values such as data
             frames, where it depends on the version of a library.
     """
 
     portable: str = ""
-    released: str = ""
+    legacy: str = ""
 
 
 _NO_TOPIC = Topic()
@@ -40,21 +40,21 @@ current_topic: ContextVar[Topic] = ContextVar("osprotocol_topic", default=_NO_TO
 """The topic of the agent that runs in this context; empty outside agents."""
 
 
-class _Seen(NamedTuple):
+class _InitialDigest(NamedTuple):
     """A shared object, and its digest when an agent first received it."""
 
     shared: Any  # Kept alive, so that no other object can get its id.
     digest: str | Topic
 
 
-class FirstSeen:
+class InitialDigests:
     """The digests of shared objects, such as an agent's ``deps``, as an agent first received them in this pass.
 
     Tools change such an object, and those changes must not alter the topics of later agents.
     """
 
     def __init__(self) -> None:
-        self._by_id: dict[int, _Seen] = {}
+        self._by_id: dict[int, _InitialDigest] = {}
 
     def digest_of(self, shared: Any) -> str | Topic:
         """Return an object's first digest, without dates and times; a `Topic` if release 0.2.0 had another digest.
@@ -64,7 +64,7 @@ class FirstSeen:
         if id(shared) not in self._by_id:
             portable, released = _subjects(attributes_of(shared) if kind_of(shared) == "object" else shared)
             topic = Topic(portable.timeless, released.timeless)
-            self._by_id[id(shared)] = _Seen(shared, topic.portable if portable == released else topic)
+            self._by_id[id(shared)] = _InitialDigest(shared, topic.portable if portable == released else topic)
         return self._by_id[id(shared)].digest
 
 
@@ -76,7 +76,7 @@ def subject_and_topic(content: Any) -> tuple[Subject, Topic]:
     portable, released = _subjects(content)
     is_from_release = portable != released and _is_in_journal(released)
     outer = current_topic.get()
-    topic = Topic(_narrowed(outer.portable, portable), _narrowed(outer.released, released))
+    topic = Topic(_nested_topic(outer.portable, portable), _nested_topic(outer.legacy, released))
     return released if is_from_release else portable, topic
 
 
@@ -85,8 +85,8 @@ def _subjects(content: Any) -> tuple[Subject, Subject]:
     portable = released = content
     if type(content) is list and Topic in map(type, content):
         portable = [item.portable if type(item) is Topic else item for item in content]
-        released = [item.released if type(item) is Topic else item for item in content]
-    reader = Content(is_portable=True)
+        released = [item.legacy if type(item) is Topic else item for item in content]
+    reader = ContentReader(is_portable=True)
     subject = subject_of(portable, reader)
     may_differ = reader.has_legacy_digest or released is not portable
     return subject, subject_of(released) if may_differ else subject
@@ -104,8 +104,8 @@ def _is_in_journal(subject: Subject) -> bool:
     )
 
 
-def _narrowed(topic: str, subject: Subject) -> str:
+def _nested_topic(topic: str, subject: Subject) -> str:
     """Return the digest of an enclosing topic together with a subject. It is marked if either one omits times."""
     digest = short_digest(f"{topic} {subject.timeless}".encode())
-    omits_times = subject.exact != subject.timeless or topic.startswith(BLURRED)
-    return BLURRED + digest if omits_times else digest
+    omits_times = subject.exact != subject.timeless or topic.startswith(TIMELESS_TOPIC_PREFIX)
+    return TIMELESS_TOPIC_PREFIX + digest if omits_times else digest

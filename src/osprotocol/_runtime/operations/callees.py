@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any, NoReturn
 
-from osprotocol._runtime.calls.describe import unpacked
+from osprotocol._runtime.calls.describe import unwrap_partial
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol.context import Context
@@ -18,7 +18,7 @@ from osprotocol.workflow import Workflow
 
 def starts_runs(callee: Any) -> bool:
     """Return whether the callee is a workflow or a task, whose call starts a run, rather than a step."""
-    return isinstance(unpacked(callee, (), {})[0], Workflow)
+    return isinstance(unwrap_partial(callee, (), {})[0], Workflow)
 
 
 def workflow_call(
@@ -28,7 +28,7 @@ def workflow_call(
 
     The journal therefore has the same record whether or not the code uses `partial`.
     """
-    workflow, bound_args, kwargs = unpacked(callee, (), kwargs)
+    workflow, bound_args, kwargs = unwrap_partial(callee, (), kwargs)
     assert isinstance(workflow, Workflow)
     # Type checkers require a context in the partial of a workflow. Drop it, because the new run has its own.
     if bound_args and isinstance(bound_args[0], Context):
@@ -63,7 +63,7 @@ async def reject_callee(attempt: Attempt, branch: Branch, operation: str, callee
     This is the body of the operation, so it raises only when it is awaited. An error at the call itself would leave the
     other arguments of a `ctx.gather` unawaited, and they would be reported as a missing `await`.
     """
-    target: object = unpacked(callee, (), {})[0]
+    target: object = unwrap_partial(callee, (), {})[0]
     name = getattr(target, "__name__", "")
     problem = f"{target!r:.60}; write {operation}(workflow, arguments)"
     if callable(target) and name.isidentifier():

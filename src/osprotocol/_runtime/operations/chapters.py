@@ -15,11 +15,11 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded
-from osprotocol._runtime.operations.requests.unread_rejections import pass_rejections
+from osprotocol._runtime.operations.requests.unread_rejections import settle_unread_rejections
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol.errors import InvalidOptionError
 
-_NAME = "continue_with"
+_RECORD_NAME = "continue_with"
 
 
 async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], kwargs: dict[str, Any]) -> NoReturn:
@@ -35,17 +35,17 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
     data, losses = attempt.claim.workflow.parameters.dump_with_losses(args, kwargs)
     attempt.write_buffer.require_format_of(data)
     position = branch.next_position()
-    is_new = check_recorded(attempt, position, OperationCall("value", _NAME)) is None
+    is_new = check_recorded(attempt, position, OperationCall("value", _RECORD_NAME)) is None
     # Settle rejected approvals that the code has ignored now, because the next chapter would not know of them.
-    await pass_rejections(attempt, branch, "its next chapter", is_new=is_new)
+    await settle_unread_rejections(attempt, branch, "its next chapter", is_new=is_new)
     if is_new and losses:  # only for a new call: an earlier release may have accepted a recorded one
         report_losses(attempt, attempt.claim.workflow.parameters.what, list(losses), is_input=True)
     # The next chapter's input is fixed now, so whatever other branches change from here on is lost.
     if not branch.is_stopped:
-        attempt.cursor.set_continuing((*attempt.cursor.continuing, position))
+        attempt.cursor.set_continue_positions((*attempt.cursor.continue_positions, position))
     if is_new:
         # A cancel that has already arrived is delivered at this boundary. Once the call is recorded, a replay skips the
         # boundary, so that a later cancel is not delivered here.
         await attempt.pass_boundary(branch, durable=False)
-        attempt.journal.record(c.Entry("value.recorded", position, _NAME))
+        attempt.journal.record(c.Entry("value.recorded", position, _RECORD_NAME))
     raise ChapterEnded(data)

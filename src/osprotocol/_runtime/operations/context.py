@@ -1,4 +1,4 @@
-"""The `ctx` that the embedded engine passes to workflow code, and `execute`, which calls that code.
+"""The `ctx` that the embedded engine passes to workflow code, and `execute_workflow`, which calls that code.
 
 The public class `Context` in `osprotocol/context.py` documents each method. Most methods here only check their
 arguments and return a `ContextOperation`, which starts when it is awaited. Its *body* is a coroutine function that
@@ -27,11 +27,11 @@ from osprotocol._foundation.clock import US_PER_MS, to_datetime
 from osprotocol._foundation.frozen_time import shown_now
 from osprotocol._foundation.ids import check_name, derived_fraction, derived_uuid
 from osprotocol._introspection.call_sites import CallSite, called
-from osprotocol._introspection.user_code import is_users
+from osprotocol._introspection.user_code import is_user_code
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._lifecycle.positions import behind
+from osprotocol._lifecycle.positions import downstream_of
 from osprotocol._lifecycle.schedules import tick_of
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt, executing_attempt
@@ -44,10 +44,16 @@ from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children.run_child import run_child
 from osprotocol._runtime.operations.children.start_run import start_run
 from osprotocol._runtime.operations.conversation import publish, wait_for_call
-from osprotocol._runtime.operations.fan_out.combinators import FanOut, FinishingMap, Map, check_finished, check_size
+from osprotocol._runtime.operations.fan_out.combinators import (
+    FanOut,
+    FinishingMapGroup,
+    MapGroup,
+    check_branch_count,
+    raise_if_any_failed,
+)
 from osprotocol._runtime.operations.fan_out.set_order import journal_order
 from osprotocol._runtime.operations.frozen_now import FrozenNowCheck
-from osprotocol._runtime.operations.lookups import fetched
+from osprotocol._runtime.operations.lookups import await_large_value
 from osprotocol._runtime.operations.matching.patches import Patch
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, take_reusable
 from osprotocol._runtime.operations.requests.approvals import ask_approval
@@ -59,7 +65,7 @@ from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.markers import WHOLE_RUN, CountedGeneratedValues
 from osprotocol._saga import Saga
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import expanded, has_large_value
+from osprotocol._values.large import expand_placeholder, has_large_value
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError, InvalidValueError, WrongTaskError
 from osprotocol.protocol._observers import note_reads, unobserved
@@ -76,11 +82,11 @@ class EmbeddedContext(Context):
     `ContextOperation` itself: the operation finds the user's line two frames up.
     """
 
-    _frozen_now: FrozenNowCheck | None = None  # created when the code first calls `now`
+    _frozen_now_check: FrozenNowCheck | None = None  # created when the code first calls `now`
 
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
-        self._patches: dict[str, Patch] = {}
+        self._patch_by_name: dict[str, Patch] = {}
 
     @property
     def _labels(self) -> str:
@@ -135,8 +141,8 @@ class EmbeddedContext(Context):
 
     def _note_wait(self) -> None:
         """Note that the code is about to wait, for the warning about a frozen `ctx.now()`."""
-        if self._frozen_now is not None:
-            self._frozen_now.note_wait()
+        if self._frozen_now_check is not None:
+            self._frozen_now_check.note_wait()
 
     async def _sleep(self, attempt: Attempt, branch: Branch, duration: float | timedelta) -> None:
         """Replay a finished sleep, resume a started sleep, or start a new one. A negative duration counts as zero."""
@@ -145,8 +151,8 @@ class EmbeddedContext(Context):
         call = OperationCall("sleep", "sleep", str(length_ms))
         recorded = check_recorded(attempt, position, call)  # a sleep that has started keeps its end time
         if recorded is not None and recorded.completed is not None:
-            if not attempt.journal.replayed(branch, position):
-                await attempt.scheduler.outcome(branch, position)
+            if not attempt.journal.try_replay(branch, position):
+                await attempt.scheduler.wait_for_outcome(branch, position)
             return
         if recorded is None and await take_reusable(attempt, branch, position, call) is not None:
             return
@@ -159,13 +165,13 @@ class EmbeddedContext(Context):
             # worker does not change the winner.
             ends_at = (branch.ready_since or attempt.worker.clock.now()) + length_ms * US_PER_MS
             # Record how long the run has been paused so far, because only later pauses postpone the end.
-            paused_us, event_number = attempt.claim.state.paused_us, attempt.claim.seen + 1
+            paused_us, event_number = attempt.claim.state.paused_us, attempt.claim.last_seen_event + 1
             value = encode({"until": ends_at, "paused": paused_us})
             attempt.journal.record(c.Entry("sleep.started", position, "sleep", str(length_ms), None, value))
         wait = Wait()
         completed_entry = c.Entry("sleep.completed", position, "sleep", str(length_ms))
         attempt.outcome_queue.add_timer(ends_at, paused_us, event_number, branch, wait, completed_entry)
-        await attempt.scheduler.outcome(branch, position, wait)
+        await attempt.scheduler.wait_for_outcome(branch, position, wait)
 
     # ---------------------------------------------------------------- gather
 
@@ -229,7 +235,7 @@ class EmbeddedContext(Context):
             raise InvalidOptionError("ctx.map max_concurrency", f"must be at least 1, not {max_concurrency}")
 
         values = list(islice(items, limits.BRANCHES_PER_GATHER + 1))  # the iterable may be infinite
-        check_size(len(items) if isinstance(items, list | tuple | set | frozenset) else len(values))
+        check_branch_count(len(items) if isinstance(items, list | tuple | set | frozenset) else len(values))
         # `order` has the index of each branch's item. A set needs an order that is the same in every process.
         order: Sequence[int] = range(len(values))
         if isinstance(items, set | frozenset):
@@ -244,9 +250,9 @@ class EmbeddedContext(Context):
             return operation(fn, values[order[branch_index]])
 
         progress = attempt.eviction.track_progress()
-        progress.begin(len(values))
+        progress.begin_map(len(values))
         try:
-            group_class = FinishingMap if finish else Map
+            group_class = FinishingMapGroup if finish else MapGroup
             group = group_class(attempt, branch, order, stops=not (return_exceptions or finish))
             outcomes = await group.run(make, max_concurrency, progress)
         except InvalidValueError as error:
@@ -254,11 +260,11 @@ class EmbeddedContext(Context):
                 raise InvalidValueError(error.what, (*error.problems, ("$", advice))) from None
             raise
         finally:
-            progress.end()
+            progress.end_map()
         # For a set, put the outcomes back from the order of the branches into that of the items.
         if isinstance(order, list):
             outcomes = [outcomes[branch_index] for branch_index in sorted(range(len(order)), key=order.__getitem__)]
-        return check_finished(attempt.claim.id, fn, values, outcomes) if finish else outcomes
+        return raise_if_any_failed(attempt.claim.id, fn, values, outcomes) if finish else outcomes
 
     # ----------------------------------------------------------- hosted code
 
@@ -329,7 +335,7 @@ class EmbeddedContext(Context):
             remind=remind,
             escalate=escalate,
             escalate_to=escalate_to,
-            timeout=timeout and _time_left(timeout, "wait_for_approval"),
+            timeout=timeout and _clamp_timeout(timeout, "wait_for_approval"),
         )
         self._note_wait()
         # Bind the call site to the body. As an argument of the operation, it would become part of digests.
@@ -339,14 +345,14 @@ class EmbeddedContext(Context):
     def wait_for_message(
         self, name: str, type: Any = Any, *, key: str | None = None, timeout: float | timedelta | None = None
     ) -> ContextOperation:
-        timeout = _time_left(timeout, "wait_for_message")
+        timeout = _clamp_timeout(timeout, "wait_for_message")
         self._note_wait()
         return ContextOperation(self._attempt, "ctx.wait_for_message", ask_message, name, type, key, timeout)
 
     def wait_for_call(
         self, name: str, type: Any = Any, *, timeout: float | timedelta | None = None
     ) -> ContextOperation:
-        timeout = _time_left(timeout, "wait_for_call")
+        timeout = _clamp_timeout(timeout, "wait_for_call")
         self._note_wait()
         return ContextOperation(self._attempt, "ctx.wait_for_call", wait_for_call, name, type, timeout)
 
@@ -375,7 +381,7 @@ class EmbeddedContext(Context):
             remind=remind,
             escalate=escalate,
             escalate_to=escalate_to,
-            timeout=_time_left(timeout, "wait_for_input"),
+            timeout=_clamp_timeout(timeout, "wait_for_input"),
         )
         self._note_wait()
         return ContextOperation(self._attempt, "ctx.wait_for_input", ask_input, prompt, type, config)
@@ -388,7 +394,7 @@ class EmbeddedContext(Context):
         # Hosted code has no fixed order, so a patch in it would have no stable position.
         if branch.task is None:
             raise InvalidOptionError("ctx.patched", "has no place in the code that ctx.host runs; call it before")
-        patch = self._patches.setdefault(check_name(name, "patch name"), Patch(name))
+        patch = self._patch_by_name.setdefault(check_name(name, "patch name"), Patch(name))
         return patch.answer(attempt, branch)
 
     # ----------------------------------------------------- progress and logs
@@ -400,7 +406,7 @@ class EmbeddedContext(Context):
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
         attempt, progress = self._attempt, self._attempt.eviction.track_progress()
         # The code's own reports take the place of the automatic progress of `ctx.map`.
-        progress.replace()
+        progress.disable()
         if attempt.journal.is_new(attempt.enter(called("ctx.report_progress"))):
             progress.store(current, total, message)
 
@@ -421,13 +427,13 @@ class EmbeddedContext(Context):
 
     def now(self) -> datetime:
         attempt = self._attempt
-        position, key = self._generate(called("ctx.now"), "now")
+        position, key = self._next_generated_key(called("ctx.now"), "now")
         now = int(recorded_value(attempt, position, "now", lambda: str(shown_now(attempt.worker.clock)), key))
-        self._frozen_now = self._frozen_now or FrozenNowCheck()
-        self._frozen_now.note_time(attempt.claim, now)
+        self._frozen_now_check = self._frozen_now_check or FrozenNowCheck()
+        self._frozen_now_check.note_time(attempt.claim, now)
         return to_datetime(now)
 
-    def _generate(self, call_site: CallSite, kind: str) -> tuple[str, str]:
+    def _next_generated_key(self, call_site: CallSite, kind: str) -> tuple[str, str]:
         """Take the next position for a generated value, and return that position and the value's key.
 
         The key identifies the value across retries, which move positions. `kind` is ``now``, ``uuid`` or ``random``.
@@ -437,10 +443,10 @@ class EmbeddedContext(Context):
         generated_values = attempt.caller.generated_values or attempt.caller.begin_generated_values(attempt.claim.state)
         if generated_values.are_counted:
             attempt.journal.mark(WHOLE_RUN, CountedGeneratedValues())
-        key = generated_values.key_at(position, kind)
+        key = generated_values.next_key(position, kind)
         # A value that the user's code has seen may explain why a later call has other arguments in a retry. Values that
         # an adapter generates do not count, because adapters match their own calls.
-        if is_users(call_site[1].co_filename):
+        if is_user_code(call_site[1].co_filename):
             is_past_kept_outcomes = attempt.journal.has_new_outcome or attempt.cursor.is_past_retry
             generated_values.note_seen(position, key, is_late_uuid=kind == "uuid" and is_past_kept_outcomes)
         return position, key
@@ -449,14 +455,14 @@ class EmbeddedContext(Context):
     def _seed(self) -> str:
         """The seed from which the UUIDs and random numbers of the current chapter derive."""
         state = self._attempt.claim.state
-        return state.root_of_chapter or state.seed
+        return state.chapter_seed or state.seed
 
     def uuid(self) -> UUID:
-        _, key = self._generate(called("ctx.uuid"), "uuid")
+        _, key = self._next_generated_key(called("ctx.uuid"), "uuid")
         return derived_uuid(self._seed, key)
 
     def random(self) -> float:
-        _, key = self._generate(called("ctx.random"), "random")
+        _, key = self._next_generated_key(called("ctx.random"), "random")
         return derived_fraction(self._seed, key)
 
 
@@ -483,7 +489,7 @@ def recorded_value(
         return recorded.completed.value or "0"
     # The code has skipped a recorded operation. Stop before writing a record, which corrected code would then fail to
     # match.
-    if (missing := attempt.cursor.expected) is not None and behind([position], [missing.position]):
+    if (missing := attempt.cursor.expected) is not None and downstream_of([position], [missing.position]):
         attempt.stop_if_unclaimed("it has passed that position")
         raise Unwind
     # In runs of releases up to 0.2.0, the key is just the position, and is not stored.
@@ -492,7 +498,7 @@ def recorded_value(
     if (
         reusable is not None
         and reusable.position != position
-        and not (generated_values and generated_values.unconfirmed)
+        and not (generated_values and generated_values.unconfirmed_checksums)
     ):
         reusable = None
     value = compute() if reusable is None else reusable.last.value or "0"
@@ -514,7 +520,7 @@ def _check_unpacked(method_name: str, operations: Sequence[object]) -> None:
     )
 
 
-def _time_left(timeout: float | timedelta | None, method_name: str) -> float | timedelta | None:
+def _clamp_timeout(timeout: float | timedelta | None, method_name: str) -> float | timedelta | None:
     """Return the timeout of a wait, raised to at least one millisecond.
 
     A timeout that was computed from a deadline in the past then expires at once, instead of being an error.
@@ -523,7 +529,7 @@ def _time_left(timeout: float | timedelta | None, method_name: str) -> float | t
     return shortest if timeout is not None and given_span(timeout, f"{method_name}.timeout") < shortest else timeout
 
 
-async def execute(attempt: Attempt) -> Any:
+async def execute_workflow(attempt: Attempt) -> Any:
     """Call the workflow's function with a new context and the run's input, and return its result.
 
     This is the body of the attempt's root branch. After the function has ended, it rolls back any saga that was left
@@ -539,13 +545,13 @@ async def execute(attempt: Attempt) -> Any:
     root = attempt.scheduler.root
     assert root is not None
     if has_large_value(attempt.history.input):
-        stored = expanded(await fetched(attempt, root, attempt.history.take_input()))
+        stored = expand_placeholder(await await_large_value(attempt, root, attempt.history.take_input()))
     args, kwargs = load_input(attempt, stored)
     try:
         return await attempt.claim.workflow.function(context, *args, **kwargs)
     finally:
         if attempt.eviction.progress is not None:
-            attempt.eviction.progress.flush_report()
+            attempt.eviction.progress.flush_step_report()
         if attempt.sagas is not None and not attempt.claim.is_over:
             await attempt.sagas.close_leftovers(root)
         if attempt.cancellation.stragglers and not attempt.claim.is_over:

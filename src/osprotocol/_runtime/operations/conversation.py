@@ -36,7 +36,7 @@ from osprotocol._values.type_metadata import notes_in
 from osprotocol.context import Call
 from osprotocol.errors import InvalidOptionError
 
-_NEW_CHAPTER = encode("the run began a new chapter")
+_NEW_CHAPTER_REASON = encode("the run began a new chapter")
 """The reason that a caller receives if the chapter ends before its call is answered."""
 
 
@@ -108,7 +108,11 @@ class _ReceivedCall(Call[Any]):
         stored_answer = attempt.history.call_answers.get(message_number)
         # Another branch has called `ctx.continue_with`, so whatever this branch did for the call is lost. The caller
         # must not be led to believe that the call was handled.
-        if stored_answer is None and attempt.cursor.continuing and attempt.cursor.is_left_behind(branch.position):
+        if (
+            stored_answer is None
+            and attempt.cursor.continue_positions
+            and attempt.cursor.is_beside_continue(branch.position)
+        ):
             attempt.journal.after_replay(
                 message_number, partial(_withhold_answer, name, message_number, attempt.write_buffer)
             )
@@ -121,19 +125,19 @@ class _ReceivedCall(Call[Any]):
                 "a reply" if kind == "replied" else "a rejection" for kind in (stored_outcome, outcome)
             )
             problem = f"The caller of {name!r} has received {stored_words}, but the code now gives {current_words}"
-            if stored_answer.number < attempt.history.retry_event:
+            if stored_answer.number < attempt.history.retry_event_number:
                 attempt.claim.warn_once(f"{problem}, after a retry. The first answer stands.")
             else:
                 attempt.stop_for_mismatch(
                     Difference(f"call {message_number}", stored_words, current_words, problem, {})
                 )
                 raise Unwind
-        elif stored_outcome == "replied" and _has_changed(stored_answer.value or "", text, value):
+        elif stored_outcome == "replied" and _has_reply_changed(stored_answer.value or "", text, value):
             problem = f"The caller of {name!r} has received another reply than the code now gives"
             attempt.claim.warn_once(f"{problem}. The first reply stands; compute it in a step to keep it.")
 
 
-def _has_changed(answer: str, text: str, value: Any) -> bool:
+def _has_reply_changed(answer: str, text: str, value: Any) -> bool:
     """Return whether the reply `value`, whose JSON is `text`, differs from the stored `answer`.
 
     The order of a set differs between processes. So if the reply contains a set, the order of lists is ignored, and a
@@ -157,14 +161,14 @@ def end_open_calls(attempt: Attempt) -> None:
     """Answer ``ended`` to the calls that are still unanswered when the chapter ends."""
     for message_number, name in attempt.local(_OpenCalls).items():
         if message_number not in attempt.history.call_answers:
-            _write_answer(name, message_number, "ended", _NEW_CHAPTER, attempt.write_buffer)
+            _write_answer(name, message_number, "ended", _NEW_CHAPTER_REASON, attempt.write_buffer)
 
 
 def _withhold_answer(name: str, message_number: int, write_buffer: WriteBuffer) -> None:
     """Answer ``ended`` in place of the code's answer, which comes too late for the next chapter."""
     # Release 0.3.0 would replay this as a rejection that has become a reply.
     write_buffer.require_format(SAFE_RECOVERY)
-    _write_answer(name, message_number, "ended", _NEW_CHAPTER, write_buffer)
+    _write_answer(name, message_number, "ended", _NEW_CHAPTER_REASON, write_buffer)
 
 
 def _write_answer(name: str, message_number: int, outcome: Outcome, text: str, write_buffer: WriteBuffer) -> None:

@@ -18,10 +18,10 @@ _WARNING = (
 class FrozenNowCheck:
     """Detects that `ctx.now()` returns the same frozen time before and after a wait, within one pass."""
 
-    __slots__ = ("_has_waited", "_previous")
+    __slots__ = ("_has_waited", "_previous_instant")
 
     def __init__(self) -> None:
-        self._previous: int | None = None
+        self._previous_instant: int | None = None
         self._has_waited = False
 
     def note_wait(self) -> None:
@@ -30,8 +30,8 @@ class FrozenNowCheck:
 
     def note_time(self, claim: Claim, instant: int) -> None:
         """Note a result of `ctx.now()`, in microseconds, and warn if the frozen time has not moved across a wait."""
-        has_repeated = self._has_waited and instant == self._previous
+        has_repeated = self._has_waited and instant == self._previous_instant
         if has_repeated and instant == frozen_now(claim.owner.clock):
             claim.warn_once(_WARNING)
-        self._previous = instant
+        self._previous_instant = instant
         self._has_waited = False

@@ -16,12 +16,12 @@ from typing import Any, TypeVar
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._store.interface import Reader
-from osprotocol._values.large import Large, large_value_in, needs_loading, with_loaded_value
+from osprotocol._values.large import LoadedRecord, large_value_in, needs_loading, with_loaded_value
 
 T = TypeVar("T")
 
 
-def look_up(
+def start_read(
     attempt: Attempt,
     query: Callable[[Reader], T],
     callback: Callable[[T], None],
@@ -55,15 +55,15 @@ def look_up(
         if has_returned and attempt.scheduler.runnable == 0:
             attempt.pump()
 
-    done = attempt.scheduler.expect(on_result, is_busy=True, for_outcome=for_outcome)
+    done = attempt.scheduler.track_work(on_result, is_busy=True, for_outcome=for_outcome)
     attempt.worker.readers.read_later(query, done, is_long=is_long, needs=())
     has_returned = True
 
 
-async def find(
+async def await_read(
     attempt: Attempt, branch: Branch, query: Callable[[Reader], T], *, is_long: bool = False, for_outcome: bool = True
 ) -> T:
-    """Like `look_up`, but suspend a branch until the result is there, and return it.
+    """Like `start_read`, but suspend a branch until the result is there, and return it.
 
     The query is repeated if the attempt has received new events meanwhile, so that the result is never older than
     those. A query that `is_long` is not repeated, so it must read only data that does not change.
@@ -72,7 +72,7 @@ async def find(
         Unwind: the run was unloaded during the wait.
     """
     while True:
-        seen_event, results, wait = attempt.claim.seen, list[T](), Wait()
+        seen_event, results, wait = attempt.claim.last_seen_event, list[T](), Wait()
 
         def then(query_result: T, results: list[T] = results, wait: Wait = wait) -> None:
             results.append(query_result)
@@ -80,22 +80,22 @@ async def find(
             if branch.wait is wait:
                 attempt.scheduler.resolve(wait)
 
-        look_up(attempt, query, then, is_long=is_long, for_outcome=for_outcome)
+        start_read(attempt, query, then, is_long=is_long, for_outcome=for_outcome)
         if not results:
             await attempt.scheduler.wait_on(branch, wait)
-        if is_long or seen_event == attempt.claim.seen:
+        if is_long or seen_event == attempt.claim.last_seen_event:
             return results[0]
 
 
-def fetch(attempt: Attempt, text: str, callback: Callable[[Large], None]) -> None:
+def start_large_value_read(attempt: Attempt, text: str, callback: Callable[[LoadedRecord], None]) -> None:
     """Load the large value of a record, and call `callback` with the record's text, which then carries the value.
 
     No other reference to the value is kept.
     """
-    look_up(attempt, partial(_read_large, text), callback, is_long=True)
+    start_read(attempt, partial(_read_large, text), callback, is_long=True)
 
 
-async def fetched(attempt: Attempt, branch: Branch, text: str) -> str:
+async def await_large_value(attempt: Attempt, branch: Branch, text: str) -> str:
     """Return the text of a record with its large value loaded, if it has one.
 
     Call this before waiting for the record's turn in the replay. Otherwise the read could change the order in which the
@@ -104,15 +104,15 @@ async def fetched(attempt: Attempt, branch: Branch, text: str) -> str:
     Raises:
         Unwind: the run was unloaded during the wait.
     """
-    return await find(attempt, branch, partial(_read_large, text), is_long=True) if needs_loading(text) else text
+    return await await_read(attempt, branch, partial(_read_large, text), is_long=True) if needs_loading(text) else text
 
 
-def fetch_now(attempt: Attempt, text: str) -> str:
-    """Like `fetched`, but block the event loop during the read. This is for rare paths that cannot await."""
+def read_large_value_now(attempt: Attempt, text: str) -> str:
+    """Like `await_large_value`, but block the event loop during the read. This is for rare paths that cannot await."""
     store = attempt.worker.store
     return text if large_value_in(text) is None else attempt.journal.read(lambda: _read_large(text, store.loop_reader))
 
 
-def _read_large(text: str, reader: Reader) -> Large:
+def _read_large(text: str, reader: Reader) -> LoadedRecord:
     large_value = large_value_in(text)
-    return with_loaded_value(text, b"null" if large_value is None else reader.value(large_value.digest))
+    return with_loaded_value(text, b"null" if large_value is None else reader.large_value(large_value.digest))

@@ -11,16 +11,16 @@ from functools import partial
 from typing import Any, Final
 
 from osprotocol._definition.parameters import Arguments, Parameters
-from osprotocol._runtime.calls.compare import INPUT, AcceptAs, Difference
+from osprotocol._runtime.calls.compare import INPUT_KEY, AcceptAs, Difference
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.operations.matching.changed_types import check_type
-from osprotocol._runtime.operations.matching.recorded_calls import load
+from osprotocol._runtime.operations.matching.changed_types import check_type_change
+from osprotocol._runtime.operations.matching.recorded_calls import load_or_stop
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.serialization.provenance import provenance_of
 from osprotocol._values.type_metadata import has_metadata
 from osprotocol.errors import InvalidValueError
 
-_LONG_INPUT: Final = 2_048
+_LONG_INPUT_LENGTH: Final = 2_048
 """The length of an input's JSON from which inspecting and copying a task's arguments has a noticeable cost."""
 
 
@@ -50,18 +50,18 @@ def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
             stored, unknown_fields = stripped
             return parameters, parameters.load(stored)
 
-    parameters, arguments = load(attempt, INPUT, "input of the run", read, stored)
+    parameters, arguments = load_or_stop(attempt, INPUT_KEY, "input of the run", read, stored)
     if parameters.has_records and not state.is_from_first_release:
         # Only an input that was written with a declared type can be compared with the current type. For any other
         # input, the check of unknown fields below is enough.
         if provenance_of(stored).checksum:
             codec, values = parameters.as_loaded(arguments)
-            check_type(attempt, INPUT, codec, stored, values)
+            check_type_change(attempt, INPUT_KEY, codec, stored, values)
         unknown_fields |= parameters.ignored_fields(stored, arguments)
     if unknown_fields:
         _check_unknown_fields(attempt, unknown_fields)
     # For a long input of plain JSON, a task's step parses the text again, which is faster than copying the arguments.
-    is_long_task = len(stored) >= _LONG_INPUT and attempt.claim.workflow._is_task and state.chapter == 1
+    is_long_task = len(stored) >= _LONG_INPUT_LENGTH and attempt.claim.workflow._is_task and state.chapter == 1
     if is_long_task and parameters.are_plain_json and not has_metadata(stored):
         attempt.caller.note_plain_input(partial(parameters.load, stored, state.input_digest))
     return arguments
@@ -86,7 +86,9 @@ def _check_unknown_fields(attempt: Attempt, fields: dict[str, Any]) -> None:
         problems = [{"path": path, "message": "is not a field of its type"} for path in fields]
         recorded, asked = f"an input with {names}", "an input without them"
         attempt.stop_for_mismatch(
-            Difference(INPUT, recorded, asked, text, {"problems": problems}, AcceptAs(INPUT, None), not must_ask)
+            Difference(
+                INPUT_KEY, recorded, asked, text, {"problems": problems}, AcceptAs(INPUT_KEY, None), not must_ask
+            )
         )
         raise Unwind
     if would_lose:

@@ -18,23 +18,23 @@ from osprotocol._definition.callables import layers_at, qualified_name
 from osprotocol._definition.hooks import start_hooks, step_hooks
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.processes.imports import (
-    GUARD_ADVICE,
     MAIN,
+    MAIN_GUARD_ADVICE,
     Location,
     lacks_main_guard,
     load_module,
     locate,
     source_of,
 )
-from osprotocol._runtime.processes.messages import Module
+from osprotocol._runtime.processes.messages import ModuleSource
 from osprotocol._runtime.step_hooks import Hook, named_arguments
-from osprotocol._values.inspection.annotations import code_of
+from osprotocol._values.inspection.annotations import underlying_function
 from osprotocol.codec import StepCodec
 from osprotocol.errors import InvalidValueError, WorkflowDefinitionError
 from osprotocol.workflow import StepDefinition
 
 
-class Call(NamedTuple):
+class ProcessCall(NamedTuple):
     """What a step process executes. `dump_call` pickles a plain tuple with these fields, in this order.
 
     Attributes:
@@ -57,7 +57,7 @@ class Call(NamedTuple):
     them."""
 
 
-class _Pickler(pickle.Pickler):
+class _CallPickler(pickle.Pickler):
     """A pickler that can also pickle a function below its decorators, and that collects the modules it refers to.
 
     Attributes:
@@ -68,33 +68,33 @@ class _Pickler(pickle.Pickler):
     def __init__(self, definition: StepDefinition) -> None:
         self.file = io.BytesIO()
         super().__init__(self.file, pickle.HIGHEST_PROTOCOL)
-        self.modules: dict[str, Module] = {}
+        self.modules: dict[str, ModuleSource] = {}
         self._definition = definition
 
     def reducer_override(self, obj: Any) -> Any:
         # These functions rebuild the other objects, so they must be pickled in the standard way.
-        if obj is _function_at or obj is _codec_at or obj is _bound:
+        if obj is _function_at or obj is _codec_at or obj is _bind_method:
             return NotImplemented
         if type(obj) is MethodType:
-            return _bound, (obj.__func__, obj.__self__)
-        if obj is self._definition.options.codec and (codec_location := self._holder_of_codec()) is not None:
-            self._note(codec_location.module)
+            return _bind_method, (obj.__func__, obj.__self__)
+        if obj is self._definition.options.codec and (codec_location := self._locate_codec()) is not None:
+            self._add_module(codec_location.module)
             return _codec_at, tuple(codec_location)
         if isinstance(obj, type):
-            self._note(obj.__module__)
+            self._add_module(obj.__module__)
         elif callable(obj) and (isinstance(obj, FunctionType) or "__wrapped__" in getattr(obj, "__dict__", ())):
             location = locate(obj)
             if location is not None:
-                self._note(location.module)
+                self._add_module(location.module)
                 return _function_at, tuple(location)
         return NotImplemented
 
-    def _holder_of_codec(self) -> Location | None:
+    def _locate_codec(self) -> Location | None:
         """Return the location of the step whose decorator has the codec, or None if there is no such step.
 
         Importing that step creates the codec again, so the codec need not be picklable.
         """
-        location = locate(code_of(self._definition.function))
+        location = locate(underlying_function(self._definition.function))
         for depth, layer in enumerate(layers_at(location.module, location.name) if location else ()):
             layer_definition = getattr(layer, "__osp_step__", None)
             if (
@@ -105,7 +105,7 @@ class _Pickler(pickle.Pickler):
                 return location._replace(depth=depth)
         return None
 
-    def _note(self, module: str) -> None:
+    def _add_module(self, module: str) -> None:
         """Add a module to `modules`, if it has a file.
 
         Raises:
@@ -122,7 +122,7 @@ class _Pickler(pickle.Pickler):
 
 def dump_call(
     definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any]
-) -> tuple[bytes, dict[str, Module]]:
+) -> tuple[bytes, dict[str, ModuleSource]]:
     """Return the pickled call, and the modules that a step process must import to unpickle it.
 
     Raises:
@@ -133,19 +133,21 @@ def dump_call(
     importable_start_hooks = [
         hook for hook in start_hooks.values() if (location := locate(hook)) and location.module != MAIN
     ]
-    pickler, hooks = _Pickler(definition), (tuple(step_hooks.values()), importable_start_hooks)
+    pickler, hooks = _CallPickler(definition), (tuple(step_hooks.values()), importable_start_hooks)
     try:
         pickler.dump((definition.function, definition.options.codec, args, kwargs, definition.is_task_kept, *hooks))
     except Exception as error:  # noqa: BLE001 - pickling calls the user's code
-        raise _rejection(definition, args, kwargs, error) from None
+        raise _pickling_error(definition, args, kwargs, error) from None
     script = pickler.modules.get(MAIN)
     if script is not None and lacks_main_guard(script.file):
-        problem = f"with process=True, another process imports {script.file}, which would run it again; {GUARD_ADVICE}"
+        problem = (
+            f"with process=True, another process imports {script.file}, which would run it again; {MAIN_GUARD_ADVICE}"
+        )
         raise WorkflowDefinitionError(f"step {definition.options.name!r}", problem)
     return pickler.file.getvalue(), pickler.modules
 
 
-def _rejection(
+def _pickling_error(
     definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any], error: Exception
 ) -> Exception:
     """Return the error for a call that cannot be pickled. Each part is pickled alone to find the one at fault."""
@@ -153,7 +155,7 @@ def _rejection(
 
     def pickling_problem(part: Any) -> str | None:
         try:
-            _Pickler(definition).dump(part)
+            _CallPickler(definition).dump(part)
         except Exception as pickling_error:  # noqa: BLE001 - pickling calls the user's code
             return f"cannot be pickled for process=True ({summary_of(pickling_error)})"
         return None
@@ -171,10 +173,10 @@ def _rejection(
     return InvalidValueError(f"the call of {step}", (("$", f"cannot be pickled ({summary_of(error)}); {advice}"),))
 
 
-class _Unpickler(pickle.Unpickler):
+class _CallUnpickler(pickle.Unpickler):
     """An unpickler that imports each module from the file that the worker has used."""
 
-    def __init__(self, payload: bytes, modules: dict[str, Module]) -> None:
+    def __init__(self, payload: bytes, modules: dict[str, ModuleSource]) -> None:
         super().__init__(io.BytesIO(payload))
         self._modules = modules
 
@@ -193,9 +195,9 @@ class _Unpickler(pickle.Unpickler):
         return import_and_find
 
 
-def load_call(payload: bytes, modules: dict[str, Module]) -> Call:
+def load_call(payload: bytes, modules: dict[str, ModuleSource]) -> ProcessCall:
     """Unpickle the result of `dump_call`, importing the modules that it refers to."""
-    return Call(*_Unpickler(payload, modules).load())
+    return ProcessCall(*_CallUnpickler(payload, modules).load())
 
 
 def _function_at(module: str, name: str, depth: int) -> Any:
@@ -211,6 +213,6 @@ def _codec_at(module: str, name: str, depth: int) -> Any:
     return _function_at(module, name, depth).__osp_step__.options.codec
 
 
-def _bound(function: Any, instance: object) -> MethodType:
+def _bind_method(function: Any, instance: object) -> MethodType:
     """Rebuild a bound method from its function. Plain pickle would look it up by name, and get its decorator."""
     return MethodType(function, instance)

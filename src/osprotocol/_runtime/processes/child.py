@@ -1,9 +1,9 @@
 """The main loop of a step process, which executes one call at a time on its main thread.
 
 A step process executes the steps with ``process=True`` for one worker, and is reused for many calls. For each
-`Request`, it copies the worker's environment, imports the step, calls it, and sends back a ``returned`` or ``raised``
-event. The result is serialized here, so generators and codecs work as they do in a thread. `guard.py` calls `serve`,
-and `messages.py` defines the protocol.
+`CallRequest`, it copies the worker's environment, imports the step, calls it, and sends back a ``returned`` or
+``raised`` event. The result is serialized here, so generators and codecs work as they do in a thread. `guard.py` calls
+`serve`, and `messages.py` defines the protocol.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ from osprotocol._foundation.exit import flush_output
 from osprotocol._introspection.finished_frames import clear_finished_frames
 from osprotocol._runtime import django_connections
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, summary_of, traceback_of
-from osprotocol._runtime.processes.calls import Call, load_call
+from osprotocol._runtime.processes.calls import ProcessCall, load_call
 from osprotocol._runtime.processes.django_setup import set_up_django
 from osprotocol._runtime.processes.exceptions import pack_error
-from osprotocol._runtime.processes.imports import GUARD_ADVICE
-from osprotocol._runtime.processes.messages import Environment, Reader, Request
-from osprotocol._runtime.processes.reporting import Events, Forwarder, ProcessStep
-from osprotocol._runtime.processes.soft_limit import SoftLimit
-from osprotocol._runtime.step_hooks import Hooks
+from osprotocol._runtime.processes.imports import MAIN_GUARD_ADVICE
+from osprotocol._runtime.processes.messages import CallRequest, Environment, MessageReader
+from osprotocol._runtime.processes.reporting import EventSender, LogForwarder, ProcessStep
+from osprotocol._runtime.processes.soft_limit import StepInterrupter
+from osprotocol._runtime.step_hooks import HookStack
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.serialization.roundtrip import Loss
 from osprotocol.errors import NoClientError, WorkflowDefinitionError
@@ -57,26 +57,29 @@ def serve(requests: int, events: int) -> None:
     """Execute calls until the worker closes the socket `requests`. Both arguments are file descriptors."""
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)  # or a kill would lose what the step has printed
-    django_connections.pools.are_ours = True
+    django_connections.pools.are_only_for_steps = True
     readable = select.poll()
     readable.register(requests, select.POLLIN)
     # The worker also uses the request socket for the exception that stops a call. A signal handler reads that, so it
     # gets a second reader, which does not wait for data.
-    reader, executor = Reader(requests), _Executor(Events(events), Reader(requests, lambda: bool(readable.poll(0))))
+    reader, executor = (
+        MessageReader(requests),
+        _CallExecutor(EventSender(events), MessageReader(requests, lambda: bool(readable.poll(0)))),
+    )
     current.engine_for_start = executor.open_engine
     while True:
         try:
             request = reader.read()
         except EOFError:
             return
-        if not isinstance(request, Request):
+        if not isinstance(request, CallRequest):
             return  # the worker has stopped a call that had just ended
         executor.execute(request)
         # Free the pickled arguments while the process waits for the next call.
         del request
 
 
-class _Executor:
+class _CallExecutor:
     """Executes the calls of this process, and holds the state that lasts from one call to the next.
 
     Args:
@@ -84,29 +87,29 @@ class _Executor:
         errors: reads the exceptions with which the worker stops a call.
 
     Attributes:
-        _client: the task that connects the current call's client, once the call has needed one.
-        _variables: the worker's environment variables as of the last request.
-        _path: the worker's `sys.path` as of the last request.
+        _client_task: the task that connects the current call's client, once the call has needed one.
+        _worker_environ: the worker's environment variables as of the last request.
+        _worker_path: the worker's `sys.path` as of the last request.
         _imported: the modules that earlier requests have loaded.
         _loop: the event loop for async steps, created on first use.
-        _flush: the last export of tracing spans, which may still be under way.
+        _span_flush: the last export of tracing spans, which may still be under way.
         _has_connected: whether the current request's imports have tried to connect a client.
         _has_django: whether Django has been set up.
     """
 
-    def __init__(self, events: Events, errors: Reader) -> None:
-        self._limit = SoftLimit(errors, events)
-        self._client: asyncio.Task[Client] | None = None
+    def __init__(self, events: EventSender, errors: MessageReader) -> None:
+        self._soft_limit = StepInterrupter(errors, events)
+        self._client_task: asyncio.Task[Client] | None = None
         self._events = events
-        self._logs = Forwarder(events)
-        self._variables = dict(os.environ)
-        self._path: list[str] = list(sys.path)
+        self._log_forwarder = LogForwarder(events)
+        self._worker_environ = dict(os.environ)
+        self._worker_path: list[str] = list(sys.path)
         self._imported: set[str] = set()
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._flush: Future[None] | None = None
+        self._span_flush: Future[None] | None = None
         self._has_connected = self._has_django = False
 
-    def execute(self, request: Request) -> None:
+    def execute(self, request: CallRequest) -> None:
         """Execute a call, and send the worker its result or exception."""
         step = ProcessStep(self._events, request)
         current.worker_target = request.target
@@ -124,7 +127,7 @@ class _Executor:
             variables.run(running.set, step)
             if request.span is not None and (tracer := current_tracer()) is not None:
                 variables.run(tracer.enter, *request.span)
-            with django_connections.released(), self._limit.armed(step):
+            with django_connections.closing_connections(), self._soft_limit.armed(step):
                 self._events.send("began", request.number)
                 outcome = "returned", *variables.run(self._call, definition, call)
         except BaseException as error:  # noqa: BLE001 - the user's code may raise anything
@@ -133,15 +136,15 @@ class _Executor:
         flush_output()
         if self._events.is_forked:
             os._exit(0)  # the step has forked, and this copy must not take calls
-        client_task, self._client = self._client, None
+        client_task, self._client_task = self._client_task, None
         if client_task is not None and client_task.done() and client_task.exception() is None:
             client_task.get_loop().run_until_complete(client_task.result().close())
         # The last progress must reach the worker before the outcome does.
         step.flush_progress()
         kind, *details = outcome
         self._events.send(kind, request.number, *details)
-        if (tracer := current_tracer()) is not None and (self._flush is None or self._flush.done()):
-            self._flush = tracer.flush()  # now, because this process may be killed at any time
+        if (tracer := current_tracer()) is not None and (self._span_flush is None or self._span_flush.done()):
+            self._span_flush = tracer.flush()  # now, because this process may be killed at any time
 
     async def open_engine(self) -> Engine:
         """Return the engine with which the step starts runs, as in ``task.delay(...)``.
@@ -156,22 +159,22 @@ class _Executor:
             return current.current_engine()
         if asyncio.get_running_loop() is not self._loop:
             raise NoClientError("a step process has no client on this event loop, where task.delay(...) needs none")
-        self._client = self._client or asyncio.create_task(_connect(), context=contextvars.Context())
+        self._client_task = self._client_task or asyncio.create_task(_connect(), context=contextvars.Context())
         # Several tasks may wait for the same connection, so one caller's cancellation must not cancel it.
-        return engine_of(await asyncio.shield(self._client))
+        return engine_of(await asyncio.shield(self._client_task))
 
-    def _load(self, request: Request) -> Call:
+    def _load(self, request: CallRequest) -> ProcessCall:
         """Apply the worker's environment, import the step's modules, and return the unpickled call.
 
         Raises:
             WorkflowDefinitionError: an import or the unpickling has failed, or an import has tried to connect a client.
         """
-        self._adopt(request.environment)
+        self._apply_environment(request.environment)
         django = None if self._has_django else request.environment.django
         has_new_imports = django is not None or not self._imported.issuperset(request.modules)
-        self._has_connected, current.before_connect = False, self._refuse_to_connect
+        self._has_connected, current.before_connect = False, self._reject_connect
         try:
-            with self._logs.importing(request.environment) if has_new_imports else nullcontext():
+            with self._log_forwarder.importing(request.environment) if has_new_imports else nullcontext():
                 if django is not None:
                     set_up_django(django)
                     self._has_django = True
@@ -181,7 +184,7 @@ class _Executor:
                 raise _ProgramStarted
         except BaseException as error:  # noqa: BLE001 - an import may raise anything, SystemExit too
             if self._has_connected:
-                problem = f"with process=True, another process imports its module, which connects; {GUARD_ADVICE}"
+                problem = f"with process=True, another process imports its module, which connects; {MAIN_GUARD_ADVICE}"
             else:
                 problem = f"its process cannot load the function or its arguments: {summary_of(error)}"
             failure = WorkflowDefinitionError(f"step {request.name!r}", problem)
@@ -192,12 +195,12 @@ class _Executor:
         self._imported.update(request.modules)
         return call
 
-    def _refuse_to_connect(self) -> NoReturn:
+    def _reject_connect(self) -> NoReturn:
         """Abort the current import, which is about to connect a client."""
         self._has_connected = True
         raise _ProgramStarted("the import connects to a database")
 
-    def _adopt(self, environment: Environment) -> None:
+    def _apply_environment(self, environment: Environment) -> None:
         """Apply the worker's working directory, environment variables, path, arguments and log levels.
 
         Variables and the path are updated only where the worker's have changed since the last request. So the changes
@@ -205,30 +208,30 @@ class _Executor:
         """
         if environment.directory is not None:
             os.chdir(environment.directory)
-        if environment.variables != self._variables:
-            for name in self._variables.keys() - environment.variables.keys():
+        if environment.variables != self._worker_environ:
+            for name in self._worker_environ.keys() - environment.variables.keys():
                 os.environ.pop(name, None)
-            os.environ.update(environment.variables.items() - self._variables.items())
-            self._variables = environment.variables
-        if environment.path != self._path:
-            sys.path[:] = self._path = environment.path
+            os.environ.update(environment.variables.items() - self._worker_environ.items())
+            self._worker_environ = environment.variables
+        if environment.path != self._worker_path:
+            sys.path[:] = self._worker_path = environment.path
         sys.argv[:] = environment.argv
-        self._logs.set_levels(environment)
+        self._log_forwarder.set_levels(environment)
 
-    def _call(self, definition: StepDefinition, call: Call) -> tuple[bytes, list[Loss]]:
+    def _call(self, definition: StepDefinition, call: ProcessCall) -> tuple[bytes, list[Loss]]:
         """Call the step's function inside its hooks. Return the serialized result, and what serializing lost."""
 
         async def on_loop() -> Any:
             return await call.function(*call.args, **call.kwargs)
 
-        with Hooks(call.hooks) as hooks:
+        with HookStack(call.hooks) as hooks:
             value = on_loop() if definition.is_async else call.function(*call.args, **call.kwargs)
             if isinstance(value, Coroutine):
                 # All calls share one loop, as in the worker, because a global client may be bound to it.
                 self._loop = self._loop or asyncio.new_event_loop()
-                awaited = django_connections.released_async(contextvars.copy_context(), value)
-                self._limit.task = self._loop.create_task(awaited)
-                value = self._loop.run_until_complete(self._limit.task)
+                awaited = django_connections.await_and_close_connections(contextvars.copy_context(), value)
+                self._soft_limit.task = self._loop.create_task(awaited)
+                value = self._loop.run_until_complete(self._soft_limit.task)
             hooks.result, value = value, definition.result.drain(value)
         losses: list[Loss] = []
         data, _ = definition.result.dump(value, lambda _, new_losses: losses.extend(new_losses))
@@ -243,7 +246,7 @@ async def _connect() -> Client:
     return client
 
 
-def _define(call: Call, name: str) -> StepDefinition:
+def _define(call: ProcessCall, name: str) -> StepDefinition:
     """Rebuild a step's definition from its call. The definition of a plain function without a codec is cached."""
     if call.codec is None and type(call.function) is FunctionType:
         return _define_function(call.function, name, call.is_task_kept)

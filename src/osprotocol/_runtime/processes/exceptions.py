@@ -20,14 +20,19 @@ from types import FunctionType
 from typing import Any, NamedTuple
 
 from osprotocol._definition.callables import is_member, layers_at
-from osprotocol._runtime.failures import REMOTE_TRACEBACK, printed, summary_of, text_of, traceback_of
+from osprotocol._runtime.failures import REMOTE_TRACEBACK, format_safely, summary_of, text_of, traceback_of
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
 from osprotocol._values.tagged.data import subclass_named
-from osprotocol._values.tagged.exceptions import allocated, native_fields, refill, with_text
+from osprotocol._values.tagged.exceptions import (
+    allocate_exception,
+    native_fields,
+    set_exception_state,
+    subclass_with_message,
+)
 
-_PLAIN = (str, bytes, int, float, bool, type(None))
+_PLAIN_TYPES = (str, bytes, int, float, bool, type(None))
 """The types of log fields that are sent as they are, because pickling them cannot fail."""
-_LINKS = ("__cause__", "__context__", "__suppress_context__")
+_CHAIN_ATTRIBUTES = ("__cause__", "__context__", "__suppress_context__")
 _TEXT = "__osp_text__"
 """The attribute with the original text of an exception whose class was recreated here, without its own `__str__`."""
 
@@ -47,10 +52,10 @@ class Placeholder:
 
 def _placeholder(obj: object) -> tuple[Any, ...]:
     """Return the pickle reduction that replaces an object with a `Placeholder`."""
-    return Placeholder, (printed(str, obj), printed(repr, obj))
+    return Placeholder, (format_safely(str, obj), format_safely(repr, obj))
 
 
-class _Pickler(pickle.Pickler):
+class _LenientPickler(pickle.Pickler):
     """A pickler that keeps exceptions intact, and replaces what it cannot pickle with placeholders.
 
     With `is_plain`, it keeps only exceptions and built-in data, so that unpickling needs none of the user's other
@@ -94,8 +99,8 @@ class _Pickler(pickle.Pickler):
 
         The attributes and causes are restored in that second stage, so they may refer back to the exception.
         """
-        cls, links = type(error), {name: getattr(error, name) for name in _LINKS}
-        state = error.args, dict(vars(error)), native_fields(error), links, printed(str, error)
+        cls, links = type(error), {name: getattr(error, name) for name in _CHAIN_ATTRIBUTES}
+        state = error.args, dict(vars(error)), native_fields(error), links, format_safely(str, error)
         if not self._is_plain and _reduces_itself(error):
             return *error.__reduce__()[:2], state, None, None, _fill_exception
         args = (error.message, list(error.exceptions)) if isinstance(error, BaseExceptionGroup) else error.args
@@ -146,7 +151,7 @@ def _original_text(error: BaseException) -> str:
 
 def _new_exception(cls: type[BaseException], args: tuple[Any, ...]) -> Any:
     """Create an exception without calling its constructor. If its class forbids that, use one of the same name."""
-    error = allocated(cls, list(args))
+    error = allocate_exception(cls, list(args))
     if error is None:  # a compiled class that only its library can create
         builtin_bases = (
             ancestor
@@ -154,24 +159,24 @@ def _new_exception(cls: type[BaseException], args: tuple[Any, ...]) -> Any:
             if ancestor.__module__ == "builtins" and not issubclass(ancestor, BaseExceptionGroup)
         )
         base = next(builtin_bases)
-        error = allocated(type(cls.__name__, (base,), {"__module__": cls.__module__}), list(args))
+        error = allocate_exception(type(cls.__name__, (base,), {"__module__": cls.__module__}), list(args))
     return error
 
 
 def _fill_exception(error: BaseException, state: tuple[Any, ...]) -> None:
     """Restore the state that `_reduce_exception` has saved, and make the exception print its original text."""
     args, attributes, fields, links, text = state
-    refill(error, args, attributes, fields)
+    set_exception_state(error, args, attributes, fields)
     for name, value in links.items():
         BaseException.__setattr__(error, name, value)
     if type(error).__str__ is _original_text:
         vars(error)[_TEXT] = text
-    elif printed(str, error) != text:  # its `__str__` needs a part that is missing here
+    elif format_safely(str, error) != text:  # its `__str__` needs a part that is missing here
         with suppress(TypeError):  # a built-in class prints its arguments, which are there
-            object.__setattr__(error, "__class__", with_text(type(error), text))  # type: ignore[arg-type]
+            object.__setattr__(error, "__class__", subclass_with_message(type(error), text))  # type: ignore[arg-type]
 
 
-class _Unpickler(pickle.Unpickler):
+class _MainAliasUnpickler(pickle.Unpickler):
     """An unpickler that maps the step process's name for the main script back to ``__main__``."""
 
     def find_class(self, module: str, name: str) -> Any:
@@ -184,13 +189,13 @@ class Packed(NamedTuple):
     forms: tuple[bytes, ...]
 
 
-def _forms(value: object, *fallbacks: object) -> Packed:
+def _pack(value: object, *fallbacks: object) -> Packed:
     """Pickle a value in full, then with only plain data, and then each fallback. Forms that fail are left out."""
     forms = []
     for candidate, is_plain in ((value, False), (value, True), *((fallback, True) for fallback in fallbacks)):
         file = io.BytesIO()
         with suppress(Exception):  # pickling calls the user's code, and the last form cannot fail
-            _Pickler(file, is_plain).dump(candidate)
+            _LenientPickler(file, is_plain).dump(candidate)
             forms.append(file.getvalue())
     return Packed(tuple(forms))
 
@@ -199,13 +204,13 @@ def _unpack(packed: Packed) -> Any:
     """Return the value of the first form that can be unpickled."""
     for form in packed.forms[:-1]:
         with suppress(Exception):  # unpickling calls the user's code
-            return _Unpickler(io.BytesIO(form)).load()
-    return _Unpickler(io.BytesIO(packed.forms[-1])).load()
+            return _MainAliasUnpickler(io.BytesIO(form)).load()
+    return _MainAliasUnpickler(io.BytesIO(packed.forms[-1])).load()
 
 
 def pack_fields(fields: dict[str, Any]) -> dict[str, Any]:
     """Return the fields of a log line in a form that can always be pickled, for `unpack_fields`."""
-    return {name: field if type(field) in _PLAIN else _forms(field, object()) for name, field in fields.items()}
+    return {name: field if type(field) in _PLAIN_TYPES else _pack(field, object()) for name, field in fields.items()}
 
 
 def unpack_fields(fields: dict[str, Any]) -> dict[str, Any]:
@@ -226,7 +231,7 @@ def pack_error(error: BaseException) -> PackedError:
     The fallbacks are an exception of the same class with only the text, and then a `RuntimeError` with a summary.
     """
     last_resort = RuntimeError(summary_of(error))
-    return PackedError(_forms(error, _new_exception(type(error), (text_of(error),)), last_resort), traceback_of(error))
+    return PackedError(_pack(error, _new_exception(type(error), (text_of(error),)), last_resort), traceback_of(error))
 
 
 def unpack_error(packed: PackedError) -> BaseException:

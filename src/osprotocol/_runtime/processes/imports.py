@@ -22,12 +22,12 @@ from typing import Any, NamedTuple
 
 from osprotocol._definition.callables import layers_at
 from osprotocol._introspection.bytecode import has_string
-from osprotocol._runtime.processes.messages import Module
+from osprotocol._runtime.processes.messages import ModuleSource
 
 MAIN = "__main__"
 MAIN_ALIAS = "__mp_main__"
 """The name of the main script while a step process imports it, as in `multiprocessing`."""
-GUARD_ADVICE = "put the code that starts the program below 'if __name__ == \"__main__\":'"
+MAIN_GUARD_ADVICE = "put the code that starts the program below 'if __name__ == \"__main__\":'"
 
 
 class Location(NamedTuple):
@@ -47,7 +47,7 @@ class Location(NamedTuple):
 def locate(function: Any) -> Location | None:
     """Return where another process can find a function, or None if it cannot be reached from its module."""
     module = str(getattr(function, "__module__", None))
-    for name in _candidates(module, str(getattr(function, "__qualname__", ""))):
+    for name in _candidate_names(module, str(getattr(function, "__qualname__", ""))):
         for depth, layer in enumerate(layers_at(module, name)):
             # A step that is defined in a class is a wrapper that compares equal to its function, so identity is not
             # enough.
@@ -56,7 +56,7 @@ def locate(function: Any) -> Location | None:
     return None
 
 
-def _candidates(module: str, qualified_name: str) -> Iterator[str]:
+def _candidate_names(module: str, qualified_name: str) -> Iterator[str]:
     """Yield the names under which a module may have a function: its own name, then those of all top-level functions."""
     yield qualified_name
     members = list(getattr(sys.modules.get(module), "__dict__", {}).items())
@@ -64,11 +64,11 @@ def _candidates(module: str, qualified_name: str) -> Iterator[str]:
     yield from (name for name, member in members if type(member) is FunctionType)
 
 
-def source_of(name: str) -> Module | None:
+def source_of(name: str) -> ModuleSource | None:
     """Return where a loaded module came from, or None if it has no file."""
     module = sys.modules.get(name)
     file = getattr(module, "__file__", None)
-    return None if file is None else Module(getattr(getattr(module, "__spec__", None), "name", None), file)
+    return None if file is None else ModuleSource(getattr(getattr(module, "__spec__", None), "name", None), file)
 
 
 @cache
@@ -85,7 +85,7 @@ def lacks_main_guard(script: str) -> bool:
     return not has_string(code, MAIN)
 
 
-def load_module(name: str, source: Module | None) -> None:
+def load_module(name: str, source: ModuleSource | None) -> None:
     """Import a module from the same file as the worker did, even if that file is not on the path.
 
     `source` is None for a module without a file, or one that the worker has not listed. A loaded module is left alone.
@@ -122,7 +122,7 @@ class _ScriptLoader(SourceFileLoader):
         """Write no cached bytecode, as Python writes none for a script."""
 
 
-def _load_main(source: Module) -> None:
+def _load_main(source: ModuleSource) -> None:
     """Execute the worker's main script under the name `MAIN_ALIAS`, and make it this process's ``__main__``."""
     module = ModuleType(MAIN_ALIAS)
     module.__file__ = source.file

@@ -1,8 +1,8 @@
 """The messages between a worker and its step process, and how they are framed.
 
-The worker sends a `Request` for each try of a step with ``process=True``, or an exception to stop the current one. The
-process sends back `Event` tuples. Each message is a pickle, preceded by its length in eight bytes. Unpickling is safe
-because only these two processes have the sockets.
+The worker sends a `CallRequest` for each try of a step with ``process=True``, or an exception to stop the current one.
+The process sends back `ProcessEvent` tuples. Each message is a pickle, preceded by its length in eight bytes.
+Unpickling is safe because only these two processes have the sockets.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from osprotocol._runtime.processes.django_setup import DjangoSetup
 _LENGTH = struct.Struct("!Q")
 _READ_BYTES = 262_144
 
-Event: TypeAlias = tuple[Any, ...]
+ProcessEvent: TypeAlias = tuple[Any, ...]
 """A message from a step process: ``(kind, request number or None, *details)``. The kinds and their details are:
 
 - ``began``: none. The function is about to be called.
@@ -35,7 +35,7 @@ Event: TypeAlias = tuple[Any, ...]
 """
 
 
-class Module(NamedTuple):
+class ModuleSource(NamedTuple):
     """Where the worker has loaded a module from.
 
     Attributes:
@@ -74,7 +74,7 @@ class Environment(NamedTuple):
     django: DjangoSetup | None
 
 
-class Request(NamedTuple):
+class CallRequest(NamedTuple):
     """A request to execute one try of a step.
 
     The user's objects are only in `payload`, which is unpickled separately, so reading a request cannot fail.
@@ -104,7 +104,7 @@ class Request(NamedTuple):
     attempt: int
     idempotency_key: str
     payload: bytes
-    modules: dict[str, Module]
+    modules: dict[str, ModuleSource]
     environment: Environment
     starters: tuple[str, ...]
     span: tuple[str | None, dict[str, Any]] | None
@@ -123,14 +123,14 @@ def frame(message: object) -> bytes:
     return _LENGTH.pack(len(data)) + data
 
 
-def write(descriptor: int, data: bytes) -> None:
+def write_all(descriptor: int, data: bytes) -> None:
     """Write all of `data` to a blocking socket."""
     rest = memoryview(data)
     while rest:
         rest = rest[os.write(descriptor, rest) :]
 
 
-class Reader:
+class MessageReader:
     """Reads framed messages from a blocking socket.
 
     Args:
@@ -150,10 +150,10 @@ class Reader:
         Raises:
             EOFError: the other process has ended or closed the socket, or `wait` has returned False.
         """
-        [length] = _LENGTH.unpack(self._take(_LENGTH.size))
-        return pickle.loads(self._take(length))  # noqa: S301 - from our own process
+        [length] = _LENGTH.unpack(self._read_exactly(_LENGTH.size))
+        return pickle.loads(self._read_exactly(length))  # noqa: S301 - from our own process
 
-    def _take(self, size: int) -> bytearray:
+    def _read_exactly(self, size: int) -> bytearray:
         """Return exactly the next `size` bytes. Anything that was read beyond them stays in the buffer."""
         while len(self._buffer) < size:
             try:

@@ -28,18 +28,18 @@ from weakref import WeakSet
 
 from osprotocol._foundation.clock import stand_still
 from osprotocol._foundation.platform import at_fork
-from osprotocol._runtime.processes.messages import Event, Reader, frame, write
+from osprotocol._runtime.processes.messages import MessageReader, ProcessEvent, frame, write_all
 
-_BOOT = (
+_BOOT_CODE = (
     "import sys; sys.path[:] = sys.argv[5:]; "
     "from osprotocol._runtime.processes.guard import main; main(*map(int, sys.argv[1:5]))"
 )
 """The program of a step process. Its arguments are the four socket descriptors, followed by the import path."""
-_CHECK_MS = 500
+_EXIT_CHECK_MS = 500
 """How often the supervisor checks whether a silent process has exited."""
-_POLL_S = 0.001
+_REAP_POLL_S = 0.001
 """How often the supervisor checks whether a killed process group is gone."""
-_FAULT_BYTES = 65_536
+_MAX_FAULT_BYTES = 65_536
 """The maximum size of a stack dump that is kept."""
 _log = logging.getLogger("osprotocol")
 _sockets: WeakSet[socket.socket] = WeakSet()
@@ -57,7 +57,7 @@ def _close_in_fork() -> None:
 at_fork(after_in_child=_close_in_fork)
 
 
-class Exit(NamedTuple):
+class ProcessExit(NamedTuple):
     """How a step process ended.
 
     Attributes:
@@ -83,13 +83,13 @@ class StepProcess:
         OSError: the process cannot be started.
     """
 
-    def __init__(self, on_event: Callable[[Event], object], on_sigterm: Callable[[], None]) -> None:
+    def __init__(self, on_event: Callable[[ProcessEvent], object], on_sigterm: Callable[[], None]) -> None:
         from multiprocessing.spawn import get_executable  # `set_executable` helps where Python is embedded
 
         self._on_event, self._on_sigterm = on_event, on_sigterm
         self._stack_at_sigterm = b""
         self._is_terminated = False
-        self.ended: Future[Exit] = Future()
+        self.ended: Future[ProcessExit] = Future()
         self.ended.set_running_or_notify_cancel()  # nobody who waits for it can cancel it
         # The child's ends of the sockets are always closed after the spawn. The worker's ends are closed only if it
         # fails.
@@ -111,7 +111,7 @@ class StepProcess:
             mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
             spawn_cleanup.callback(signal.pthread_sigmask, signal.SIG_SETMASK, mask)
             self._popen = subprocess.Popen(
-                [get_executable(), *flags, "-c", _BOOT, *map(str, child_descriptors), *_boot_path()],
+                [get_executable(), *flags, "-c", _BOOT_CODE, *map(str, child_descriptors), *_boot_path()],
                 stdin=subprocess.DEVNULL,
                 pass_fds=child_descriptors,
                 start_new_session=True,
@@ -140,7 +140,7 @@ class StepProcess:
         """The id of the process and of its group."""
         return self._popen.pid
 
-    def unless_ended_after(self, seconds: float, action: Callable[[], None]) -> None:
+    def call_later_if_alive(self, seconds: float, action: Callable[[], None]) -> None:
         """Call `action` after `seconds`, unless the process has ended by then.
 
         The timer is a thread, so it fires even while the event loop is blocked.
@@ -182,16 +182,16 @@ class StepProcess:
             return self._events.fileno() in ready
 
         def wait() -> bool:
-            while not has_event(_CHECK_MS):
+            while not has_event(_EXIT_CHECK_MS):
                 # The socket alone does not show the exit, because a child that C code has forked may keep it open.
                 if self._popen.poll() is not None:
                     return has_event(0)
             return True
 
-        reader = Reader(self._events.fileno(), wait)
+        reader = MessageReader(self._events.fileno(), wait)
         try:
             while True:
-                self._handle(reader.read())
+                self._handle_event(reader.read())
         except EOFError:
             pass
         finally:
@@ -200,15 +200,15 @@ class StepProcess:
     def _read_sigterm(self) -> bool:
         """Read a chunk of the stack dump that reports a SIGTERM. Return False if the socket is closed."""
         try:
-            chunk = self._sigterms.recv(_FAULT_BYTES)
+            chunk = self._sigterms.recv(_MAX_FAULT_BYTES)
         except ConnectionError:
             return False
         if chunk and not self._stack_at_sigterm:
             self._on_sigterm()
-        self._stack_at_sigterm = (self._stack_at_sigterm + chunk)[:_FAULT_BYTES]
+        self._stack_at_sigterm = (self._stack_at_sigterm + chunk)[:_MAX_FAULT_BYTES]
         return bool(chunk)
 
-    def _handle(self, event: Event) -> None:
+    def _handle_event(self, event: ProcessEvent) -> None:
         """Pass an event to `on_event`, and send back its answer if it has one."""
         try:
             answer = self._on_event(event)
@@ -217,28 +217,28 @@ class StepProcess:
             return
         if answer is not None:
             with suppress(ConnectionError):  # the next read notices its end
-                write(self._events.fileno(), frame(answer))
+                write_all(self._events.fileno(), frame(answer))
 
-    def _reap(self) -> Exit:
+    def _reap(self) -> ProcessExit:
         """Kill the process group, wait until it is dead, close the sockets, and return how the process ended."""
         group = self._popen.pid
         self._kill_group()
         code = self._popen.wait()
         while self._kill_group() and _has_live_members(group):
-            stand_still(_POLL_S)
+            stand_still(_REAP_POLL_S)
         # If the worker is process 1 of a container, it inherits the group's orphans and must reap them.
         with suppress(ChildProcessError):
             while True:
                 os.waitpid(-group, 0)
         fault = b""
         with suppress(OSError):
-            fault = self._lifeline.recv(_FAULT_BYTES, socket.MSG_DONTWAIT)
+            fault = self._lifeline.recv(_MAX_FAULT_BYTES, socket.MSG_DONTWAIT)
         self._events.close()
         self._lifeline.close()
         self._sigterms.close()
         if self._is_terminated and code == -signal.SIGKILL:
             code, fault = -signal.SIGTERM, self._stack_at_sigterm
-        return Exit(code, fault.decode(errors="replace").strip())
+        return ProcessExit(code, fault.decode(errors="replace").strip())
 
 
 def _boot_path() -> list[str]:

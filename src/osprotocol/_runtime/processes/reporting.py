@@ -1,8 +1,8 @@
 """Implements `current_step()` and `logging` in a step process, by forwarding everything to the worker.
 
 A step process has no access to its run, so its progress, checkpoints, costs and log lines become events
-(`messages.py`). `Events` sends them, `ProcessStep` is the object that `current_step()` returns, and `Forwarder` is the
-root log handler. `_runtime/core/pools/session.py` receives the events in the worker.
+(`messages.py`). `EventSender` sends them, `ProcessStep` is the object that `current_step()` returns, and `LogForwarder`
+is the root log handler. `_runtime/core/pools/session.py` receives the events in the worker.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ from osprotocol._runtime.checkpoint_checks import (
     check_may_use_checkpoint,
     check_no_open_transaction,
     dump_checkpoint,
-    stopped_try,
+    stopped_try_error,
 )
 from osprotocol._runtime.processes.exceptions import pack_fields, unpack_error
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
-from osprotocol._runtime.processes.messages import Environment, Reader, Request, frame, write
+from osprotocol._runtime.processes.messages import CallRequest, Environment, MessageReader, frame, write_all
 from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._values.json import decode
 from osprotocol._values.serialization.untyped import dump_untyped
@@ -41,27 +41,27 @@ from osprotocol.workflow import running
 if TYPE_CHECKING:
     from decimal import Decimal
 
-_PROGRESS_EVERY_S = 0.05
+_PROGRESS_INTERVAL_S = 0.05
 """The minimum interval between two progress events of a step."""
 
 
-class Events:
+class EventSender:
     """Sends events to the worker, from any thread.
 
     Attributes:
         is_forked: whether this process is a child that a step has forked. Such a child cannot reach the worker, as is
             also true if a step in a thread forks.
-        user: the id of the thread that is using the socket; None if no thread is.
+        sending_thread: the id of the thread that is using the socket; None if no thread is.
         deferred_signal: a signal to raise again once that thread is done, or 0. `SoftLimit` sets it, so that its
             exception does not cut a message in two.
     """
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
-        self._answers = Reader(descriptor)
+        self._answers = MessageReader(descriptor)
         self._lock = threading.RLock()
         self.is_forked = False
-        self.user: int | None = None
+        self.sending_thread: int | None = None
         self.deferred_signal = 0
         os.register_at_fork(after_in_child=self._disconnect)
 
@@ -72,14 +72,14 @@ class Events:
             os.close(self._descriptor)
 
     @contextmanager
-    def _in_use(self) -> Iterator[None]:
+    def _holding_socket(self) -> Iterator[None]:
         """Hold the socket for this thread during the block, and then raise any deferred signal. Blocks may nest."""
         with self._lock:
-            previous_thread, self.user = self.user, threading.get_ident()
+            previous_thread, self.sending_thread = self.sending_thread, threading.get_ident()
             try:
                 yield
             finally:
-                self.user = previous_thread
+                self.sending_thread = previous_thread
                 if signal_number := self.deferred_signal:
                     self.deferred_signal = 0
                     signal.raise_signal(signal_number)
@@ -88,10 +88,10 @@ class Events:
         """Send an `Event` for the request with this `number`, if there is one. A forked child sends nothing."""
         if not self.is_forked:
             data = frame((kind, number, *details))
-            with self._in_use():
-                write(self._descriptor, data)
+            with self._holding_socket():
+                write_all(self._descriptor, data)
 
-    def ask(self, kind: str, number: int, *details: Any) -> Any:
+    def request(self, kind: str, number: int, *details: Any) -> Any:
         """Send an `Event`, wait for the worker's answer, and return it. If the answer is an error, raise it.
 
         Raises:
@@ -99,7 +99,7 @@ class Events:
         """
         if self.is_forked:
             raise ForkedProcessError()
-        with self._in_use():
+        with self._holding_socket():
             self.send(kind, number, *details)
             answer, error = self._answers.read()
         if error is not None:
@@ -123,12 +123,12 @@ class ProcessStep(CurrentStep):
     Attributes:
         call: the step's function, positional arguments and keyword arguments. It is set once they are unpickled.
         number: the number of the request, which identifies the call in events.
-        _unsent: the newest progress that has not been sent. While there is one, a timer is due to send it.
+        _unsent_progress: the newest progress that has not been sent. While there is one, a timer is due to send it.
     """
 
     call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
 
-    def __init__(self, events: Events, request: Request) -> None:
+    def __init__(self, events: EventSender, request: CallRequest) -> None:
         self.attempt = request.attempt
         self.number = request.number
         self._events = events
@@ -139,7 +139,7 @@ class ProcessStep(CurrentStep):
         self._saves, self._exits_after_saves = 0, request.exits_after_saves
         self._cancelled = threading.Event()
         self._progress_lock = threading.RLock()
-        self._unsent: _Progress | None = None
+        self._unsent_progress: _Progress | None = None
         self._next_progress_at = 0.0
 
     @property
@@ -170,7 +170,7 @@ class ProcessStep(CurrentStep):
         self._events.send("wait", self.number, run_id, is_waiting)
 
     def callback_url(self, name: str) -> str:
-        return str(self._events.ask("callback_url", self.number, pack_fields({"name": name})))
+        return str(self._events.request("callback_url", self.number, pack_fields({"name": name})))
 
     @property
     def checkpoint(self) -> Any:
@@ -184,7 +184,7 @@ class ProcessStep(CurrentStep):
         check_no_open_transaction(self.name)
         if self._cancelled.is_set():
             # Code that has caught its timeout may have skipped an item, so its checkpoint cannot be trusted.
-            raise stopped_try(self.name)
+            raise stopped_try_error(self.name)
         self._checkpoint = dump_checkpoint(self.name, value)
         # Unlike progress, each checkpoint is sent at once, so that a crash or a hang that holds the GIL cannot lose it.
         self._events.send("checkpoint", self.number, self._checkpoint)
@@ -200,7 +200,7 @@ class ProcessStep(CurrentStep):
             return
         # Progress is throttled, so that a tight loop does not flood the worker. A timer sends the newest value later.
         with self._progress_lock:
-            is_scheduled, self._unsent = self._unsent is not None, progress
+            is_scheduled, self._unsent_progress = self._unsent_progress is not None, progress
             if (delay_s := self._next_progress_at - monotonic_s()) <= 0:
                 self.flush_progress()
             elif not is_scheduled:
@@ -211,9 +211,9 @@ class ProcessStep(CurrentStep):
     def flush_progress(self) -> None:
         """Send the newest progress, unless it has already been sent."""
         with self._progress_lock:
-            if self._unsent is not None:
-                self._events.send("progress", self.number, *self._unsent)
-                self._unsent, self._next_progress_at = None, monotonic_s() + _PROGRESS_EVERY_S
+            if self._unsent_progress is not None:
+                self._events.send("progress", self.number, *self._unsent_progress)
+                self._unsent_progress, self._next_progress_at = None, monotonic_s() + _PROGRESS_INTERVAL_S
 
     def spend(self, *, usd: float | Decimal = 0, tokens: int = 0) -> None:
         self._events.send("spend", self.number, parts_of(usd, "spend.usd"), int(count_of(tokens, "spend.tokens")))
@@ -235,7 +235,7 @@ class _LogLevels(NamedTuple):
     disabled: int  # the level of `logging.disable`
 
 
-class Forwarder(RootHandler):
+class LogForwarder(RootHandler):
     """The root log handler of a step process, which passes each record to the worker's logger of the same name.
 
     The worker's handlers then print and store the record. Creating the handler installs it, and also enables the
@@ -245,13 +245,13 @@ class Forwarder(RootHandler):
         _levels: the worker's levels by logger name and its `logging.disable` level, as they were last applied.
     """
 
-    def __init__(self, events: Events) -> None:
+    def __init__(self, events: EventSender) -> None:
         super().__init__()
         self._events = events
         self._levels = _LogLevels({}, 0)
         watch_logging()
         logging.getLogger().addHandler(self)
-        logging.Logger.isEnabledFor = own_logging.enabling(logging.Logger.isEnabledFor, running.get)  # type: ignore[method-assign]
+        logging.Logger.isEnabledFor = own_logging.wrap_is_enabled_for(logging.Logger.isEnabledFor, running.get)  # type: ignore[method-assign]
 
     def explain_ignored_basic_config(self) -> None:
         """Explain that `logging.basicConfig` has no effect, but only if a step has called it."""

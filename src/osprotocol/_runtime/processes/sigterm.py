@@ -16,11 +16,11 @@ from typing import Final
 
 from osprotocol._foundation.platform import at_fork
 
-_kill: Final = os.kill
-_raise_signal: Final = signal.raise_signal
+_original_kill: Final = os.kill
+_original_raise_signal: Final = signal.raise_signal
 
 
-class _Reporter:
+class _SigtermReporter:
     """The Python handler of SIGTERM. Unlike ``SIG_IGN``, it is not inherited by programs that a step starts."""
 
     def __init__(self, descriptor: int) -> None:
@@ -36,7 +36,7 @@ def report_sigterm(descriptor: int) -> None:
     This replaces `os.kill` and `signal.raise_signal` for the whole process.
     """
     # `signal.signal` returns this handler to code that replaces it, so that such code can restore it later.
-    signal.signal(signal.SIGTERM, _Reporter(descriptor))
+    signal.signal(signal.SIGTERM, _SigtermReporter(descriptor))
     # This handler does the same in C, so it also works while a step hangs in C code. It interrupts no system call.
     faulthandler.register(signal.SIGTERM, descriptor, all_threads=False)
     # A handler cannot know who sent its signal. So a step's own watchdog is detected when it sends the signal.
@@ -47,27 +47,27 @@ def report_sigterm(descriptor: int) -> None:
 def kill(pid: int, number: int, /) -> None:
     """Send a signal like `os.kill`, but let a SIGTERM to this process terminate it."""
     if pid == os.getpid():
-        _obey(number)
-    _kill(pid, number)
+        _restore_default_for(number)
+    _original_kill(pid, number)
 
 
 def raise_signal(number: int, /) -> None:
     """Raise a signal like `signal.raise_signal`, but let a SIGTERM terminate this process."""
-    _obey(number)
-    _raise_signal(number)
+    _restore_default_for(number)
+    _original_raise_signal(number)
 
 
-def _obey(number: int) -> None:
+def _restore_default_for(number: int) -> None:
     """Restore the default action if the signal is SIGTERM, unless the step has installed its own handler."""
-    if number == signal.SIGTERM and _is_reported():
+    if number == signal.SIGTERM and _has_reporting_handler():
         import ctypes  # `signal.signal` works only in the main thread, and a step's watchdog runs in another.
 
         ctypes.pythonapi.PyOS_setsig(int(signal.SIGTERM), ctypes.c_void_p(signal.SIG_DFL))
 
 
-def _is_reported() -> bool:
+def _has_reporting_handler() -> bool:
     """Return whether SIGTERM still has the reporting handler. A step may have installed its own."""
-    return isinstance(signal.getsignal(signal.SIGTERM), _Reporter)
+    return isinstance(signal.getsignal(signal.SIGTERM), _SigtermReporter)
 
 
 def _restore_default_in_forks() -> None:
@@ -83,7 +83,7 @@ def _restore_default_in_forks() -> None:
         signal.pthread_sigmask(signal.SIG_SETMASK, forking.mask)
 
     def restore_default() -> None:
-        if _is_reported():
+        if _has_reporting_handler():
             signal.signal(signal.SIGTERM, signal.SIG_DFL)
         unblock()
 

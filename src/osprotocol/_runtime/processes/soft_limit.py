@@ -15,11 +15,11 @@ from contextlib import ExitStack, suppress
 from types import FrameType
 from typing import Any
 
-from osprotocol._runtime.processes.messages import Reader
-from osprotocol._runtime.processes.reporting import Events, ProcessStep
+from osprotocol._runtime.processes.messages import MessageReader
+from osprotocol._runtime.processes.reporting import EventSender, ProcessStep
 
 
-class SoftLimit:
+class StepInterrupter:
     """Interrupts the current step when the worker sends SIGUSR1.
 
     Args:
@@ -30,7 +30,7 @@ class SoftLimit:
         task: the task that executes the step's function, if that is async. The caller sets it.
     """
 
-    def __init__(self, errors: Reader, events: Events) -> None:
+    def __init__(self, errors: MessageReader, events: EventSender) -> None:
         self._events = events
         self._errors = errors
         self._step: ProcessStep | None = None
@@ -52,7 +52,7 @@ class SoftLimit:
             return
         # This thread is sending an event, and an exception would cut the message in two. The sender raises the signal
         # again when it is done.
-        if self._events.user == threading.get_ident():
+        if self._events.sending_thread == threading.get_ident():
             self._events.deferred_signal = number
             return
         # If there is no exception to read, the signal did not come from the worker, and is ignored.

@@ -14,18 +14,18 @@ from typing import Any, Final, NamedTuple
 
 from osprotocol.errors import WorkflowDefinitionError, _prices
 
-CREATE: Final = """CREATE TABLE IF NOT EXISTS osp_receipts (
+CREATE_TABLE: Final = """CREATE TABLE IF NOT EXISTS osp_receipts (
     key TEXT PRIMARY KEY,
     result TEXT,
     created_at TIMESTAMP WITH TIME ZONE NOT NULL DEFAULT CURRENT_TIMESTAMP
 )"""
 _INSERT: Final = "INSERT INTO osp_receipts (key) VALUES (:key) ON CONFLICT DO NOTHING RETURNING key"
-_REWRITE: Final = "UPDATE osp_receipts SET result = result WHERE key = :key RETURNING result"
+_READ_RESULT: Final = "UPDATE osp_receipts SET result = result WHERE key = :key RETURNING result"
 """Reads a receipt's result with an update that changes nothing.
 
 A visible receipt may not be replicated yet, and only a commit that has written something waits for the standby.
 """
-_UPDATE: Final = "UPDATE osp_receipts SET result = :result WHERE key = :key RETURNING key"
+_STORE_RESULT: Final = "UPDATE osp_receipts SET result = :result WHERE key = :key RETURNING key"
 _UNDEFINED_TABLE: Final = "42P01"
 """PostgreSQL's SQLSTATE for a table that does not exist."""
 
@@ -71,10 +71,10 @@ class Receipt(NamedTuple):
             if _is_missing_table(error):
                 raise MissingTableError from error
             raise
-        [(result,)] = execute(_REWRITE, {"key": self.key})
+        [(result,)] = execute(_READ_RESULT, {"key": self.key})
         if result is None:
             advice = f"check its rows, then fork the run ({_prices.FORK})"
-            raise self.misuse(f"an earlier try committed a part of its work; {advice}")
+            raise self.misuse_error(f"an earlier try committed a part of its work; {advice}")
         return str(result)
 
     def complete(self, execute: Execute, value: Any) -> Any:
@@ -84,19 +84,21 @@ class Receipt(NamedTuple):
             WorkflowDefinitionError: the function has rolled back the transaction, so the receipt is gone.
         """
         text, result = self.dump(value)
-        if not execute(_UPDATE, {"key": self.key, "result": text}):
-            raise self.misuse("it must not roll back or close its transaction; raise an error, or use a savepoint")
+        if not execute(_STORE_RESULT, {"key": self.key, "result": text}):
+            raise self.misuse_error(
+                "it must not roll back or close its transaction; raise an error, or use a savepoint"
+            )
         return result
 
-    def misuse(self, problem: str) -> WorkflowDefinitionError:
+    def misuse_error(self, problem: str) -> WorkflowDefinitionError:
         """Return the error for a step that has misused its transaction. Such a step is not retried."""
         return WorkflowDefinitionError(f"step {self.step!r}", problem)
 
-    def cannot_create(self, error: Exception | None) -> RuntimeError:
+    def creation_error(self, error: Exception | None) -> RuntimeError:
         """Return the error for a table that is still missing after its creation has failed with `error`."""
         # SQLAlchemy keeps the driver's own error in `orig`.
         cause = str(getattr(error, "orig", error)).partition("\n")[0]
-        statement = " ".join(CREATE.split())
+        statement = " ".join(CREATE_TABLE.split())
         return RuntimeError(f"cannot create the table osp_receipts: {cause}; create it yourself: {statement}")
 
 

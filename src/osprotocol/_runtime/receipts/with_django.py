@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any
 
 from osprotocol._definition.transactions import OPTION, check_dialect, check_source
-from osprotocol._runtime.receipts.table import CREATE, MissingTableError, Receipt
+from osprotocol._runtime.receipts.table import CREATE_TABLE, MissingTableError, Receipt
 from osprotocol.errors import InvalidOptionError
 
 
@@ -34,7 +34,7 @@ def connection_of(step: str, alias: str) -> Any:
     return connections[alias]
 
 
-def call(alias: str, receipt: Receipt, function: Callable[[Any], Any]) -> Any:
+def call_in_transaction(alias: str, receipt: Receipt, function: Callable[[Any], Any]) -> Any:
     """Call `function` with the connection inside ``atomic()``, and return its result.
 
     If an earlier try has committed, return the result in its receipt instead. The table of receipts is created on first
@@ -54,7 +54,7 @@ def call(alias: str, receipt: Receipt, function: Callable[[Any], Any]) -> Any:
                 value = function(connection)
                 # The function has caught a database error, so `atomic()` would roll its rows back without raising.
                 if connection.needs_rollback:
-                    raise receipt.misuse(
+                    raise receipt.misuse_error(
                         "it returned although its transaction can only be rolled back; "
                         "raise an error, or put atomic() around the statement that may fail"
                     )
@@ -63,10 +63,10 @@ def call(alias: str, receipt: Receipt, function: Callable[[Any], Any]) -> Any:
             if is_first:
                 try:
                     with transaction.atomic(alias), connection.cursor() as cursor:
-                        cursor.execute(CREATE)
+                        cursor.execute(CREATE_TABLE)
                 except DatabaseError as error:  # another step may have created it at the same time
                     creation_failure = error
-    raise receipt.cannot_create(creation_failure) from creation_failure
+    raise receipt.creation_error(creation_failure) from creation_failure
 
 
 def _execute(connection: Any, sql: str, parameters: dict[str, str]) -> list[Any]:

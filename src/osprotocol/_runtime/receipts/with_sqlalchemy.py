@@ -18,7 +18,7 @@ from sqlalchemy.exc import DBAPIError, UnboundExecutionError
 from sqlalchemy.orm import Session
 
 from osprotocol._definition.transactions import OPTION, check_dialect, check_session_class
-from osprotocol._runtime.receipts.table import CREATE, MissingTableError, Receipt
+from osprotocol._runtime.receipts.table import CREATE_TABLE, MissingTableError, Receipt
 from osprotocol.errors import InvalidOptionError
 
 
@@ -38,14 +38,14 @@ def new_session(step: str, factory: Callable[[], Any], *, is_async: bool) -> Any
         raise InvalidOptionError(OPTION, f"of {step!r} makes sessions without an engine; {advice}") from None
     check_dialect(step, bind.dialect.name)
     if _is_set_to_autocommit(bind):
-        raise _has_no_transactions(step)
+        raise _autocommit_error(step)
     return session
 
 
 def _is_set_to_autocommit(bind: Engine | Connection) -> bool:
     """Return whether SQLAlchemy's options ask for autocommit.
 
-    This needs no connection. `_check_isolation` asks the driver later, once there is one.
+    This needs no connection. `_check_not_autocommit` asks the driver later, once there is one.
     """
     # With a listener for the `begin` event, the application may send BEGIN itself.
     if bind.dialect.name == "sqlite" and bind.dispatch.begin:
@@ -54,11 +54,11 @@ def _is_set_to_autocommit(bind: Engine | Connection) -> bool:
     return str(bind.get_execution_options().get("isolation_level", engine_isolation_level)).upper() == "AUTOCOMMIT"
 
 
-def _has_no_transactions(step: str) -> InvalidOptionError:
+def _autocommit_error(step: str) -> InvalidOptionError:
     return InvalidOptionError(OPTION, f"of {step!r} has no transactions; use an engine without AUTOCOMMIT")
 
 
-def call(factory: Callable[[], Any], receipt: Receipt, function: Callable[[Any], Any]) -> Any:
+def call_in_transaction(factory: Callable[[], Any], receipt: Receipt, function: Callable[[Any], Any]) -> Any:
     """Call `function` with a new session, commit, and return its result.
 
     If an earlier try has committed, return the result in its receipt instead.
@@ -74,8 +74,10 @@ def call(factory: Callable[[], Any], receipt: Receipt, function: Callable[[Any],
         return _commit(session, receipt, value)
 
 
-async def call_async(factory: Callable[[], Any], receipt: Receipt, function: Callable[[Any], Awaitable[Any]]) -> Any:
-    """Do the same as `call` with an async session and an async function."""
+async def call_in_transaction_async(
+    factory: Callable[[], Any], receipt: Receipt, function: Callable[[Any], Awaitable[Any]]
+) -> Any:
+    """Do the same as `call_in_transaction` with an async session and an async function."""
     async with new_session(receipt.step, factory, is_async=True) as session:
         stored_result = await session.run_sync(_claim, receipt)
         if stored_result is not None:
@@ -93,22 +95,22 @@ def _claim(session: Session, receipt: Receipt) -> str | None:
     """
     creation_failure = None
     for is_first in (True, False):
-        _check_isolation(session.connection(), receipt)
+        _check_not_autocommit(session.connection(), receipt)
         try:
             return receipt.claim(partial(_execute, session))
         except MissingTableError:
             session.rollback()
         if is_first:
             try:
-                session.execute(text(CREATE))
+                session.execute(text(CREATE_TABLE))
                 session.commit()
             except DBAPIError as error:  # another step may have created it at the same time
                 session.rollback()
                 creation_failure = error
-    raise receipt.cannot_create(creation_failure) from creation_failure
+    raise receipt.creation_error(creation_failure) from creation_failure
 
 
-def _check_isolation(connection: Connection, receipt: Receipt) -> None:
+def _check_not_autocommit(connection: Connection, receipt: Receipt) -> None:
     """Raise `InvalidOptionError` if the driver's connection would commit each statement on its own."""
     driver = connection.connection.dbapi_connection
     is_autocommit = getattr(driver, "autocommit", None) is True
@@ -117,7 +119,7 @@ def _check_isolation(connection: Connection, receipt: Receipt) -> None:
         is_manual = is_autocommit or getattr(driver, "isolation_level", "") is None
         is_autocommit = is_manual and not getattr(connection.connection.driver_connection, "in_transaction", False)
     if is_autocommit:
-        raise _has_no_transactions(receipt.step)
+        raise _autocommit_error(receipt.step)
 
 
 @contextmanager
@@ -128,12 +130,12 @@ def _without_commits(session: Session, receipt: Receipt) -> Iterator[None]:
 
     def reject(_: Session) -> None:
         if not session.in_nested_transaction():  # releasing a savepoint is no commit
-            raise receipt.misuse(problem)
+            raise receipt.misuse_error(problem)
 
     def reject_on_connection(_: Connection) -> None:
         # After a failed commit, SQLAlchemy would return the connection to the pool with its transaction still open.
         connection.connection.rollback()
-        raise receipt.misuse(problem)
+        raise receipt.misuse_error(problem)
 
     event.listen(session, "before_commit", reject)
     event.listen(connection, "commit", reject_on_connection)

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from osprotocol._lifecycle.positions import is_beside
+from osprotocol._lifecycle.positions import are_concurrent
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded
 
@@ -23,21 +23,21 @@ class ReplayCursor:
         unclaimed: the open operations that the code has yet to call, by position.
         awaits_hosts: whether the next outcome may have to wait until the code of a `ctx.host` has ended; see
             `_runtime/core/host_ends.py`.
-        declined: the patches for which `ctx.patched` returned False because the journal does not have them. Each name
-            maps to the first position at which that happened.
-        continuing: the positions at which the code has called `ctx.continue_with`, which fixes the input of the next
-            chapter.
+        declined_patches: the patches for which `ctx.patched` returned False because the journal does not have them.
+            Each name maps to the first position at which that happened.
+        continue_positions: the positions at which the code has called `ctx.continue_with`, which fixes the input of the
+            next chapter.
     """
 
-    __slots__ = ("awaits_hosts", "continuing", "declined", "delivered", "history", "unclaimed")
+    __slots__ = ("awaits_hosts", "continue_positions", "declined_patches", "delivered", "history", "unclaimed")
 
     def __init__(self, history: History) -> None:
         self.history = history
         self.delivered = 0
         self.awaits_hosts = False
         self.unclaimed: dict[str, Recorded] = {}
-        self.declined: dict[str, str] = {}
-        self.continuing: tuple[str, ...] = ()
+        self.declined_patches: dict[str, str] = {}
+        self.continue_positions: tuple[str, ...] = ()
 
     @property
     def is_over(self) -> bool:
@@ -88,14 +88,14 @@ class ReplayCursor:
         """
         last = self.last_delivered
         # Inherited records have no code version.
-        return last is not None and last.code is not None and last.last.number > self.history.retry_event
+        return last is not None and last.code is not None and last.last.number > self.history.retry_event_number
 
-    def is_left_behind(self, position: str) -> bool:
+    def is_beside_continue(self, position: str) -> bool:
         """Return whether a branch parallel to `position` has called `ctx.continue_with`.
 
         The input of the next chapter is then fixed, so whatever the code changes at `position` is lost.
         """
-        return any(is_beside(position, continued_position) for continued_position in self.continuing)
+        return any(are_concurrent(position, continued_position) for continued_position in self.continue_positions)
 
     def expect(self, unclaimed: dict[str, Recorded]) -> None:
         """Begin a pass by setting the open operations that the code has to call, by position."""
@@ -109,7 +109,7 @@ class ReplayCursor:
         """Count the next outcome as delivered."""
         self.delivered += 1
 
-    def pass_over(self, position: str) -> None:
+    def skip(self, position: str) -> None:
         """Skip the `expected` record, which is at `position`, as if the code had received or claimed it."""
         if position == self.next_position:
             self.advance()
@@ -120,10 +120,10 @@ class ReplayCursor:
         """Set whether hosted code is running whose end the next outcome may have to wait for."""
         self.awaits_hosts = awaits_hosts
 
-    def decline(self, patch: str, position: str) -> None:
+    def decline_patch(self, patch: str, position: str) -> None:
         """Note that `ctx.patched` has returned False because the journal does not have the patch."""
-        self.declined.setdefault(patch, position)
+        self.declined_patches.setdefault(patch, position)
 
-    def set_continuing(self, positions: Iterable[str]) -> None:
+    def set_continue_positions(self, positions: Iterable[str]) -> None:
         """Replace the positions at which this pass has called `ctx.continue_with`."""
-        self.continuing = tuple(positions)
+        self.continue_positions = tuple(positions)

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from osprotocol._lifecycle.positions import behind, host_of
+from osprotocol._lifecycle.positions import downstream_of, host_of
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.replay.retry_plan import RetryPlan
-from osprotocol._runtime.stored.events import STOPPED_TURN
+from osprotocol._runtime.stored.events import STOPPED_TURN_PREFIX
 
-_LISTED = 5
+_MAX_LISTED_CALLS = 5
 """The most calls that the warning names."""
 
 
@@ -26,9 +26,9 @@ def finished_cleanups(history: History, plan: RetryPlan) -> list[Recorded]:
     of the branches that the failure stopped counts too. In a `ctx.host`, the journal does not say which task handled
     the failure; see `cleanups_in_host`.
     """
-    followers = set(behind(plan.offered, plan.forgotten))
+    followers = set(downstream_of(plan.offered, plan.forgotten))
     reactions = (position for position in plan.offered if position in followers or history.markers.is_cleanup(position))
-    return _finished(map(history.recorded.__getitem__, reactions))
+    return _successful_calls(map(history.recorded.__getitem__, reactions))
 
 
 def cleanups_in_host(history: History, failed: Recorded) -> list[Recorded]:
@@ -38,19 +38,21 @@ def cleanups_in_host(history: History, failed: Recorded) -> list[Recorded]:
     """
     host = host_of(failed.position)
     in_host = (record for record in history.reusable.by_id.values() if host_of(record.position) == host)
-    return _finished(record for record in in_host if record.started_at >= failed.last.at)
+    return _successful_calls(record for record in in_host if record.started_at >= failed.last.at)
 
 
-def _finished(records: Iterable[Recorded]) -> list[Recorded]:
+def _successful_calls(records: Iterable[Recorded]) -> list[Recorded]:
     """Return the successful steps and child runs, except the steps that only store what a cancelled agent did."""
-    calls = (record for record in records if record.is_call and not (record.name or "").startswith(STOPPED_TURN))
+    calls = (record for record in records if record.is_call and not (record.name or "").startswith(STOPPED_TURN_PREFIX))
     return [call for call in calls if call.completed is not None and call.failure is None]
 
 
-def warning_about(cleanups: Sequence[Recorded]) -> str:
+def cleanup_warning(cleanups: Sequence[Recorded]) -> str:
     """Return the warning about finished cleanup calls for the log of the retry."""
     calls = list(dict.fromkeys(record.description for record in cleanups))
-    listed = ", ".join(calls[:_LISTED]) + (f" and {len(calls) - _LISTED} more" if len(calls) > _LISTED else "")
+    listed = ", ".join(calls[:_MAX_LISTED_CALLS]) + (
+        f" and {len(calls) - _MAX_LISTED_CALLS} more" if len(calls) > _MAX_LISTED_CALLS else ""
+    )
     return (
         f"{listed} already ran after the failure, and will not run again. If that cleanup has released or undone "
         "something, this retry continues without it; use ctx.saga() for work that a retry must begin again"

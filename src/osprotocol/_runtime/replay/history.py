@@ -20,17 +20,17 @@ from copy import copy
 from types import MappingProxyType
 
 from osprotocol._lifecycle import saga_records
-from osprotocol._lifecycle.positions import behind, furthest, host_of, is_past
+from osprotocol._lifecycle.positions import downstream_of, host_of, is_past, last_operation_by_branch
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.replay.interruptions import Crash
 from osprotocol._runtime.replay.marker_index import MarkerIndex
 from osprotocol._runtime.replay.records import Recorded, ReusableRecords
 from osprotocol._runtime.replay.saga_blocks import (
-    Block,
+    SagaBlock,
     block_of,
     blocks_in,
     is_in_rollback,
-    rolled_back,
+    outermost_rolled_back,
     undos_by_block,
 )
 from osprotocol._runtime.replay.summaries import Accepts, DeliveredCancel, EventCounts, TimerShifts
@@ -47,7 +47,7 @@ from osprotocol._runtime.stored.markers import (
 from osprotocol._runtime.subjects import IdenticalCallIndex, index_identical_calls
 from osprotocol._values.json import decode, encode
 
-_OUTLAST_SAGAS = DiscardedSaga, OfferedSaga, UndoneCall
+_MARKERS_KEPT_AFTER_DISCARD = DiscardedSaga, OfferedSaga, UndoneCall
 """The markers that are kept even inside a discarded saga, because they describe it to later attempts."""
 
 
@@ -105,7 +105,7 @@ class History:
     carried: tuple[Recorded, ...] = ()
     discarded_results: tuple[Recorded, ...] = ()
     finished_cleanups: tuple[Recorded, ...] = ()
-    retry_event = 0
+    retry_event_number = 0
     earlier_patches: Set[str] = frozenset()
     input: str | None = None
     chapter = 1
@@ -114,12 +114,12 @@ class History:
     abandoned_threads: Mapping[str, Event] = MappingProxyType({})
     queued_steps: set[str] | None = None
     mismatched_codes: frozenset[str] = frozenset()
-    interruption_event = 0
+    interruption_event_number = 0
     was_idle = False
     has_old_claim = False
     accepts = Accepts()
     cancel = DeliveredCancel()
-    shifts = TimerShifts()
+    timer_shifts = TimerShifts()
     _reached: dict[str, int] | None = None
     """The cached result of `furthest` for `recorded`, which `has_passed` computes on its first call."""
 
@@ -156,7 +156,7 @@ class History:
         """Whether a block of `ctx.saga` has begun, and has neither completed nor rolled back."""
         return any(block.is_open for block in self.saga_blocks().values())
 
-    def saga_blocks(self) -> dict[str, Block]:
+    def saga_blocks(self) -> dict[str, SagaBlock]:
         """Return the blocks of `ctx.saga` by position. If the run has any, each call scans all records."""
         return blocks_in(self.recorded) if self.counts[saga_records.STARTED] else {}
 
@@ -164,7 +164,7 @@ class History:
         """Return the branch number for the body of a saga that begins at `position` and has no record there."""
         return self.markers.saga_branch_at(position)
 
-    def has_spent_key(self, position: str) -> bool:
+    def is_key_used(self, position: str) -> bool:
         """Return whether the idempotency key that derives from `position` may already have been used.
 
         It may if a different step was called there, or if the position was in a saga that a retry has discarded.
@@ -182,10 +182,10 @@ class History:
     def has_passed(self, position: str) -> bool:
         """Return whether an earlier pass has recorded an operation at `position`, or one that comes after it."""
         if self._reached is None:
-            self._reached = furthest(self.recorded)
+            self._reached = last_operation_by_branch(self.recorded)
         return is_past(self._reached, position)
 
-    def closed_as(self, request: Recorded) -> str | None:
+    def closing_outcome_of(self, request: Recorded) -> str | None:
         """Return how a request was closed, such as ``rejected``, when the code has not received its outcome yet.
 
         None means that the request is still open.
@@ -226,7 +226,7 @@ class History:
 
     def note_shift(self, event: Event) -> None:
         """Note that a pause was requested, took effect, or ended, or that retry delays were skipped."""
-        self.shifts = self.shifts.after(event)
+        self.timer_shifts = self.timer_shifts.with_event(event)
 
     def note_patch(self, position: str, name: str, value: str | None = None) -> None:
         """Add a ``patch.taken`` event, which is either a user's patch or a marker."""
@@ -237,7 +237,7 @@ class History:
         # A patch that stays false makes the run execute the same code from here on as the crashed worker did.
         if self.crashes and isinstance(parse_marker(name), OldCode):
             for crash in self.crashes:
-                crash.patched.add(position)
+                crash.patched_positions.add(position)
 
     def note_earlier_patches(self, names: Set[str]) -> None:
         """Note that an earlier attempt ran the new code of these patches, before `ctx.patched` was added to it."""
@@ -253,11 +253,11 @@ class History:
         A crash stays if the wait at `position` had ended before the crash. The crashed code may then have seen this
         outcome, and begun further steps.
         """
-        self.crashes = tuple(crash for crash in self.crashes if position in crash.ended)
+        self.crashes = tuple(crash for crash in self.crashes if position in crash.ended_waits)
 
     def note_reuse(self, reused: Recorded) -> None:
         """Drop the failed try of a step whose late result was `reused`, so that no later call gets its key."""
-        if (failed := self.undone.identical_call_of(reused)) is not None:
+        if (failed := self.undone.find_same_call(reused)) is not None:
             self.undone.remove(failed)
 
     def note_cleanups(self, cleanups: Iterable[Recorded]) -> None:
@@ -335,7 +335,7 @@ class History:
         """
         # Drop the interrupted steps that came after a forgotten operation, since the retry may take another path.
         if self.interrupted:
-            for position in behind(self.interrupted, forgotten):
+            for position in downstream_of(self.interrupted, forgotten):
                 del self.interrupted[position]
         # Sagas come first, so that the loops below do not move the records of a discarded saga to a pool.
         if blocks := self.saga_blocks():
@@ -351,7 +351,7 @@ class History:
             self._offer(position)
         self.order = [position for position in self.order if position == CANCEL or position in self.recorded]
 
-    def _discard_sagas(self, blocks: dict[str, Block], discarded: Set[str]) -> None:
+    def _discard_sagas(self, blocks: dict[str, SagaBlock], discarded: Set[str]) -> None:
         """Drop all records of the `discarded` sagas, so that no call gets a result or key of rolled-back work.
 
         Each of these sagas, and each saga inside them, gets a `DiscardedSaga` marker.
@@ -382,7 +382,7 @@ class History:
         self.markers = MarkerIndex()
         for (position, name), value in old_markers.stored.items():
             is_in_discarded_branch = is_inside(position) and old_markers.is_discarded(position)
-            if not is_in_discarded_branch or isinstance(parse_marker(name), _OUTLAST_SAGAS):
+            if not is_in_discarded_branch or isinstance(parse_marker(name), _MARKERS_KEPT_AFTER_DISCARD):
                 self.markers.add(position, name, value)
 
     def _drop_leftovers_undone_by(self, undos: Set[str]) -> None:
@@ -394,7 +394,7 @@ class History:
         """
         body_prefixes = tuple(
             saga_records.body_prefix(position, marker.branch)
-            for position, marker in self.markers.of(OfferedSaga)
+            for position, marker in self.markers.of_class(OfferedSaga)
             if not undos.isdisjoint(decode(self.markers.value_of(position, marker)))
         )
         for pool in (self.reusable, self.undone):
@@ -402,7 +402,7 @@ class History:
                 if record.position.startswith(body_prefixes):
                     pool.remove(record)
 
-    def _offer_sagas(self, blocks: dict[str, Block], offered: Set[str]) -> None:
+    def _offer_sagas(self, blocks: dict[str, SagaBlock], offered: Set[str]) -> None:
         """Store an `OfferedSaga` marker, with the saga's undos, for each completed saga whose end is `offered`."""
         reopened = [
             position for position, block in blocks.items() if block.completed and block.completed.position in offered
@@ -448,7 +448,7 @@ class History:
         `set_aside`, with the plan's `RetryPlan.cut_off`.
         """
         for step in steps:
-            late = self.reusable.identical_call_of(step)
+            late = self.reusable.find_same_call(step)
             has_finished_late = late is not None and late.last.type == "step.completed"
             if not has_finished_late:
                 self.undone.remove(step)
@@ -494,7 +494,7 @@ class History:
         only replayed, and no later call may continue work that it has undone.
         """
         blocks = self.saga_blocks()
-        rolled_back_blocks = rolled_back(blocks)
+        rolled_back_blocks = outermost_rolled_back(blocks)
         if not rolled_back_blocks:
             return set()
         rollback_positions = {position for position in self.recorded if is_in_rollback(position, blocks)}

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._definition.code_version import version_in
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.positions import behind, groups_around
+from osprotocol._lifecycle.positions import downstream_of, groups_around
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._values.json import decode, encode
@@ -21,7 +21,7 @@ from osprotocol.errors import _prices
 from osprotocol.protocol.events import STEPS_RUNNING
 from osprotocol.workflow import Workflow
 
-EXCUSED = (
+EXCUSED_CRASH_WARNING = (
     "a worker of an earlier release was lost, and the workflow's code or an installed package has changed since; "
     f"the run continues, but {_prices.ACCEPT_AFTER_CRASH}"
 )
@@ -46,12 +46,12 @@ class RunningCall(NamedTuple):
     source_version: str | None
 
 
-def digest_for(calls: Iterable[RunningCall]) -> str:
+def running_steps_digest(calls: Iterable[RunningCall]) -> str:
     """Return the text for the digest field of a ``steps.running`` event: the calls as a JSON list."""
     return encode([list(call) for call in calls])
 
 
-def calls_in(event: Event, code: str | None) -> Iterator[Recorded]:
+def running_steps_in(event: Event, code: str | None) -> Iterator[Recorded]:
     """Yield a record for each step in a ``steps.running`` event, which the code version `code` has written.
 
     Releases up to 0.3.0 wrote no digest, so their records have only a position and a name.
@@ -76,17 +76,17 @@ class Crash(NamedTuple):
     Attributes:
         source_versions: the source version of the lost claim, followed by those that a person has accepted in its
             place.
-        ended: the positions of the waits (sleeps, requests and child runs) that had ended by the time of the crash. The
-            code may have continued from them, because a step does not wait until such an end is recorded.
-        patched: the positions from which a patch has kept the run on its old code since the crash.
+        ended_waits: the positions of the waits (sleeps, requests and child runs) that had ended by the time of the
+            crash. The code may have continued from them, because a step does not wait until such an end is recorded.
+        patched_positions: the positions from which a patch has kept the run on its old code since the crash.
         lenient_source_versions: the `source_versions` that stay valid after an upgrade of packages, although their
             digest covers those packages. These are the version of a claim by a release up to 0.3.0, which never asked
             after a crash, and a version that a person has accepted for a worker of 0.4.0.
     """
 
     source_versions: list[str | None]
-    ended: frozenset[str]
-    patched: set[str]
+    ended_waits: frozenset[str]
+    patched_positions: set[str]
     lenient_source_versions: list[str]
 
     def is_excused(self, workflow: Workflow[..., Any]) -> bool:
@@ -94,16 +94,17 @@ class Crash(NamedTuple):
 
         Releases up to 0.4.0 included the packages installed under the workflow's folder in its source version. So if
         the workflow imports such packages, and declares the same version as one of the `lenient_source_versions` (or
-        neither declares one), another digest does not prove an edit. The run then continues with the warning `EXCUSED`.
-        If there was an edit after all, the interrupted step may run again with another idempotency key.
+        neither declares one), another digest does not prove an edit. The run then continues with the warning
+        `EXCUSED_CRASH_WARNING`. If there was an edit after all, the interrupted step may run again with another
+        idempotency key.
         """
         has_packages_in_folder = bool(workflow._source_version_by_former)
         return has_packages_in_folder and (workflow.version or None) in map(version_in, self.lenient_source_versions)
 
     def is_patched(self, position: str) -> bool:
         """Return whether a patch at `position`, around it or before it has kept the run on its old code."""
-        return not self.patched.isdisjoint((position, *groups_around(position))) or bool(
-            behind([position], self.patched)
+        return not self.patched_positions.isdisjoint((position, *groups_around(position))) or bool(
+            downstream_of([position], self.patched_positions)
         )
 
 
@@ -129,7 +130,7 @@ def crash_at(
     return Crash([source_version], frozenset(elapsed_sleeps | (waits.keys() & answered.keys())), set(), [])
 
 
-def entries_for(interrupted: Iterable[Recorded], crashes: Iterable[Crash]) -> Iterator[c.Entry]:
+def entries_for_retry(interrupted: Iterable[Recorded], crashes: Iterable[Crash]) -> Iterator[c.Entry]:
     """Yield the ``steps.running`` entries with which a retry inherits interrupted steps and crashes.
 
     Their values list no steps, so that none is shown as running. The interrupted steps are in the digest of one entry,
@@ -139,5 +140,5 @@ def entries_for(interrupted: Iterable[Recorded], crashes: Iterable[Crash]) -> It
     if calls := [
         RunningCall(step.position, step.name, step.stored_digest, step.key, step.source_version) for step in interrupted
     ]:
-        yield empty._replace(digest=digest_for(calls))
+        yield empty._replace(digest=running_steps_digest(calls))
     yield from (empty._replace(name=crash.source_versions[-1]) for crash in crashes)

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from typing import TypeVar
 
 from osprotocol._lifecycle import saga_records
-from osprotocol._lifecycle.positions import groups_around, parts
+from osprotocol._lifecycle.positions import groups_around, numbers_of
 from osprotocol._runtime.stored.markers import Cleanup, DiscardedSaga, Marker, OfferedSaga, parse_marker
 
 M = TypeVar("M", bound=Marker)
@@ -31,16 +31,23 @@ class MarkerIndex:
             position.
     """
 
-    __slots__ = ("_around_cleanups", "_cancelled_at_by_branch", "_next_saga_branch", "_offered", "discarded", "stored")
+    __slots__ = (
+        "_around_cleanups",
+        "_cancelled_number_by_branch",
+        "_next_saga_branch",
+        "_offered_branch_by_saga",
+        "discarded",
+        "stored",
+    )
 
     def __init__(self) -> None:
         self.stored: dict[tuple[str, str], str | None] = {}
         self.discarded: dict[str, dict[int, None]] = {}
         self._next_saga_branch: int = saga_records.FIRST_BRANCH
         """The lowest branch number for a body that is above those of all discarded sagas, at any position."""
-        self._offered: dict[str, int] = {}
+        self._offered_branch_by_saga: dict[str, int] = {}
         """The branch number of the newest offered body, by the saga's position."""
-        self._cancelled_at_by_branch: dict[str, int] = {}
+        self._cancelled_number_by_branch: dict[str, int] = {}
         """The number of the first operation at which each stopped branch was cancelled, by the branch's prefix."""
         self._around_cleanups: dict[str, None] = {}
         """The positions of the `Cleanup` markers and of all groups around them, as a set."""
@@ -50,14 +57,14 @@ class MarkerIndex:
         self.stored[position, name] = value
         if name == Cleanup.name:
             branch, _, number = position.rpartition(".")
-            earlier = self._cancelled_at_by_branch.get(branch, int(number))
-            self._cancelled_at_by_branch[branch] = min(int(number), earlier)
+            earlier = self._cancelled_number_by_branch.get(branch, int(number))
+            self._cancelled_number_by_branch[branch] = min(int(number), earlier)
             self._around_cleanups |= dict.fromkeys((position, *groups_around(position)))
         elif isinstance(marker := parse_marker(name), DiscardedSaga):
             self.discarded.setdefault(position, {})[marker.branch] = None
             self._next_saga_branch = max(self._next_saga_branch, marker.branch + _BRANCHES_PER_SAGA)
         elif isinstance(marker, OfferedSaga):
-            self._offered[position] = max(marker.branch, self._offered.get(position, 0))
+            self._offered_branch_by_saga[position] = max(marker.branch, self._offered_branch_by_saga.get(position, 0))
 
     def discard(self, position: str, marker: Marker) -> None:
         """Remove a marker from `stored`, if it is there. The indexes of cleanups and sagas are not updated."""
@@ -71,7 +78,7 @@ class MarkerIndex:
         """Return the JSON of a marker's value; None if the marker has no value or is not stored at `position`."""
         return self.stored.get((position, marker.name))
 
-    def of(self, kind: type[M]) -> Iterator[tuple[str, M]]:
+    def of_class(self, kind: type[M]) -> Iterator[tuple[str, M]]:
         """Yield the position and marker of each marker of one class, oldest first. This scans all markers."""
         for position, name in self.stored:
             if isinstance(marker := parse_marker(name), kind):
@@ -83,7 +90,7 @@ class MarkerIndex:
         An offered saga keeps its number, and with it its requests and random values. Any other saga gets a number above
         those of all discarded sagas, so that its idempotency keys are new even if an edit has moved it.
         """
-        offered = self._offered.get(position)
+        offered = self._offered_branch_by_saga.get(position)
         if offered is None or offered in self.discarded.get(position, ()):
             return self._next_saga_branch
         return offered
@@ -105,7 +112,7 @@ class MarkerIndex:
         """
         if not self.discarded:
             return []
-        first, *numbers = parts(position)
+        first, *numbers = numbers_of(position)
         candidates = [str(first)]
         # Extend the candidates by one level at a time, with each discarded branch of that level and the current one.
         for current_branch, number in zip(numbers[::2], numbers[1::2], strict=True):
@@ -126,11 +133,11 @@ class MarkerIndex:
         It does if it comes after the position at which the branch was cancelled, or is inside the group at that
         position.
         """
-        if not self._cancelled_at_by_branch:
+        if not self._cancelled_number_by_branch:
             return False
         for level in (position, *groups_around(position)):
             branch, _, number = level.rpartition(".")
-            cancelled_at = self._cancelled_at_by_branch.get(branch)
+            cancelled_at = self._cancelled_number_by_branch.get(branch)
             if cancelled_at is None:
                 continue
             is_inside = int(number) == cancelled_at and level != position

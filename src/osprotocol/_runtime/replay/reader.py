@@ -1,9 +1,9 @@
 """Builds a `History` from the events of a run's journal.
 
-`_READERS` maps each type of event to the method that adds it to the history; events of other types are only counted.
-The reader also repeats the bookkeeping of earlier passes. A retry moves records from their positions to the pools
-`History.reusable` and `History.undone`, and when a later event shows that a call has used such a record, the reader
-removes it from its pool, so that no second call gets it.
+`_HANDLER_BY_EVENT_TYPE` maps each type of event to the method that adds it to the history; events of other types are
+only counted. The reader also repeats the bookkeeping of earlier passes. A retry moves records from their positions to
+the pools `History.reusable` and `History.undone`, and when a later event shows that a call has used such a record, the
+reader removes it from its pool, so that no second call gets it.
 
 An *inherited* event is a copy that a retry or fork got from its source run. An *interrupted* step is one of which the
 journal says only that it was running. A *late result* is one that a step returned after the run had stopped waiting for
@@ -21,25 +21,25 @@ from osprotocol._lifecycle.positions import is_position
 from osprotocol._lifecycle.state import Event
 from osprotocol._lifecycle.step_limits import STEP_QUEUED
 from osprotocol._runtime.replay.history import History
-from osprotocol._runtime.replay.interruptions import calls_in, crash_at
+from osprotocol._runtime.replay.interruptions import crash_at, running_steps_in
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.replay.summaries import Accept, DeliveredCancel
 from osprotocol._runtime.stored.events import (
     ACCEPTED,
-    ANSWERS,
-    BEGINNINGS,
+    ACCEPTED_CRASH,
+    ACCEPTED_RENAME,
+    ANSWER_EVENTS,
     CANCEL,
-    COMPLETIONS,
-    CRASH,
-    KEY,
-    LATE,
+    IDEMPOTENCY_KEY_FIELD,
+    LATE_RESULT,
     MISMATCHED,
+    OUTCOME_EVENTS,
     PATCH,
-    RENAME,
     SAGA_FACTS,
     SAGA_OUTCOMES,
-    SETTING_ASIDE,
-    THREADS,
+    SET_ASIDE_EVENTS,
+    START_EVENTS,
+    THREAD_EVENTS,
     TIMER_SHIFTS,
     set_aside_by,
 )
@@ -50,11 +50,11 @@ from osprotocol._values.large import has_large_value, placeholder_in
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.events import STEPS_RUNNING
 
-_MAY_REUSE = COMPLETIONS | {"child.started"}
+_REUSING_EVENTS = OUTCOME_EVENTS | {"child.started"}
 """The events that may use up a reusable record. A child run that starts may continue an earlier one."""
-_UNORDERED = SAGA_FACTS | {"value.recorded"}
+_UNORDERED_EVENTS = SAGA_FACTS | {"value.recorded"}
 """The outcomes that the code gets at once, instead of in journal order. They are left out of `History.order`."""
-_WITH_KEY = frozenset(("step.started", "step.retrying", "step.failed"))
+_EVENTS_WITH_KEY = frozenset(("step.started", "step.retrying", "step.failed"))
 """The events whose value may have the step's idempotency key."""
 _NO_CODES: frozenset[str] = frozenset()
 
@@ -95,10 +95,10 @@ class JournalReader:
         """Add the next events to the history. This may be called repeatedly, and raises as `read_journal` does."""
         self._history.counts.add(events)
         for event in events:
-            if (read_event := _READERS.get(event.type)) is not None:
+            if (read_event := _HANDLER_BY_EVENT_TYPE.get(event.type)) is not None:
                 read_event(self, event)
 
-    def _respelled(self, source_version: str | None) -> str | None:
+    def _current_version_of(self, source_version: str | None) -> str | None:
         """Return a recorded code or source version in its current form, if it denotes the reading worker's code."""
         return self._source_version_by_former.get(source_version, source_version)
 
@@ -123,8 +123,8 @@ class JournalReader:
         # "edition" is the stored name of the source version.
         self._source_version = claim.get("edition", self._code)
         if self._source_version in self._source_version_by_former:
-            self._code = self._respelled(self._code)
-            self._source_version = self._respelled(self._source_version)
+            self._code = self._current_version_of(self._code)
+            self._source_version = self._current_version_of(self._source_version)
         self._attempt = claim.get("attempt", 1)
         self._format = claim.get("format", FIRST_FORMAT)
         if self._format == FIRST_FORMAT:
@@ -155,13 +155,13 @@ class JournalReader:
         """Apply the event of a retry or fork, which takes records from their positions and begins a new attempt."""
         history = self._history
         forgotten, offered = set_aside_by(event)
-        code_of_source = self._respelled(decode(event.value).get("code"))
+        code_of_source = self._current_version_of(decode(event.value).get("code"))
         if code_of_source is not None:  # The records were inherited, and this code wrote them in the source run.
             for record in filter(None, map(history.recorded.get, (*forgotten, *(offered or ())))):
                 record.code = record.source_version = code_of_source
         history.set_aside(forgotten, offered)
-        history.retry_event = event.number
-        history.interruption_event = 0
+        history.retry_event_number = event.number
+        history.interruption_event_number = 0
         history.was_idle = False
         self._end_attempt()
         self._is_inherited = event.type == "run.offered"
@@ -172,7 +172,7 @@ class JournalReader:
 
     def _interrupted(self, event: Event) -> None:
         """Note that a cancel or the run's timeout has reached the attempt."""
-        self._history.interruption_event = event.number
+        self._history.interruption_event_number = event.number
 
     def _cancel_delivered(self, event: Event) -> None:
         history = self._history
@@ -189,7 +189,7 @@ class JournalReader:
             return  # A request about the whole run is not an operation of the code.
         if event.type == "request.reused":
             self._drop_carried(decode(event.value)["requestId"])
-        operation = self._operation_of(event, event.position)
+        operation = self._record_for(event, event.position)
         operation.begun = event
         if event.type == "step.retrying":
             operation.retries += 1
@@ -200,13 +200,13 @@ class JournalReader:
         history.was_idle = False
         if event.position is None:
             return
-        self._operation_of(event, event.position).completed = event
-        if event.type not in _UNORDERED:
+        self._record_for(event, event.position).completed = event
+        if event.type not in _UNORDERED_EVENTS:
             history.order.append(event.position)
             if history.crashes:
                 history.note_outcome(event.position)
 
-    def _operation_of(self, event: Event, position: str) -> Recorded:
+    def _record_for(self, event: Event, position: str) -> Recorded:
         """Return the record of the operation that an event belongs to, and create it if the event is its first.
 
         Any record of an earlier attempt that the event has used up is removed from its pool. The caller stores the
@@ -223,17 +223,17 @@ class JournalReader:
             self._end_mismatch()
         record = history.recorded.get(position)
         reused = self._take_reused(event, from_event, record) if history.reusable.by_id else None
-        if record is None or record.gives_way_to(from_event):
+        if record is None or record.is_replaced_by(from_event):
             self._add_operation(event, from_event, reused)
             record = from_event
         else:
-            record.take_details_of(from_event)
+            record.update_details_from(from_event)
         record.attempt = self._attempt
         if reused is not None:
             record.note_reuse_of(reused)
             history.note_reuse(reused)
         record.format = self._format
-        if event.type in _WITH_KEY:
+        if event.type in _EVENTS_WITH_KEY:
             _read_key(event, record)
         return record
 
@@ -271,12 +271,12 @@ class JournalReader:
         )
         # An outcome without a start time was reused.
         was_executed = event.started_at is not None
-        if can_take_outcome and not was_executed and event.type in _MAY_REUSE:
+        if can_take_outcome and not was_executed and event.type in _REUSING_EVENTS:
             return self._history.reusable.take_for(event, from_event.digest)
         # A person was asked about this call, so the answer says which record it has taken.
         if existing is not None and existing.is_attention:
-            self._end_doubt(existing.position, from_event)
-            return self._take_accepted(existing, from_event.kind) if event.type in _MAY_REUSE else None
+            self._drop_resolved_step(existing.position, from_event)
+            return self._take_accepted(existing, from_event.kind) if event.type in _REUSING_EVENTS else None
         return None
 
     def _take_accepted(self, attention: Recorded, kind: str) -> Recorded | None:
@@ -289,7 +289,7 @@ class JournalReader:
             taken = self._history.reusable.take(attention.position, kind, name, digest)
         return taken
 
-    def _end_doubt(self, position: str, from_event: Recorded) -> None:
+    def _drop_resolved_step(self, position: str, from_event: Recorded) -> None:
         """Remove the step in doubt that a person has decided about, so that no later call is matched with it.
 
         That step is an at-most-once step of an earlier attempt. It has the name of `from_event`, and its position or
@@ -312,7 +312,7 @@ class JournalReader:
         if undone is None:
             if edited := history.undone.interrupted(step.name or "", position):
                 history.undone.remove(edited[0])
-        elif (late := history.reusable.identical_call_of(undone)) is not None:
+        elif (late := history.reusable.find_same_call(undone)) is not None:
             history.reusable.remove(late)  # The result came too late for this attempt, and belongs to no other call.
 
     def _carried(self, event: Event) -> None:
@@ -330,15 +330,15 @@ class JournalReader:
         """Add the running steps that have no record to `History.interrupted`."""
         history = self._history
         if event.name is not None:  # An inherited crash has its source version as the event's name.
-            history.crashes += (crash_at(event, self._respelled(event.name), {}, {}),)
-        for step in calls_in(event, self._code):
+            history.crashes += (crash_at(event, self._current_version_of(event.name), {}, {}),)
+        for step in running_steps_in(event, self._code):
             # An entry that has only a name must not replace an earlier entry, which may have a digest.
             adds_information = step.digest or step.position not in history.interrupted
             if adds_information and step.position not in history.recorded:
                 self._end_interruption(step.position, step.name)
                 history.interrupted[step.position] = step
                 step.format = self._format
-                step.source_version = self._respelled(step.source_version)
+                step.source_version = self._current_version_of(step.source_version)
 
     def _end_interruption(self, position: str, name: str | None) -> None:
         """Remove the interrupted step at `position`, because the operation `name` has been recorded there.
@@ -364,10 +364,10 @@ class JournalReader:
         index_identical_calls(late.details.identical_calls, history.identical_calls)
         # If a retry has already set the step aside and not yet executed it again, the result is reusable at once.
         # Otherwise it waits in `late` until a retry sets its position aside.
-        is_awaiting_retry = history.undone.identical_call_of(late) is not None and late.position not in history.recorded
+        is_awaiting_retry = history.undone.find_same_call(late) is not None and late.position not in history.recorded
         if not is_awaiting_retry or late.is_unverified:
             history.late[late.position] = late
-        elif history.reusable.identical_call_of(late) is None:  # Several tries may finish late; keep the first.
+        elif history.reusable.find_same_call(late) is None:  # Several tries may finish late; keep the first.
             history.reusable.add(late)
 
     # --------------------------------------------------- mismatches and people
@@ -392,14 +392,14 @@ class JournalReader:
 
         The event is about a crash, a renamed field, the record at its position, or the run's input.
         """
-        if event.name == CRASH:
+        if event.name == ACCEPTED_CRASH:
             self._accept_crashes(event.digest)
             return
         history = self._history
         accepts = history.accepts
         position = event.position or ""
-        if event.name == RENAME:
-            accepts = accepts._replace(renames=(*accepts.renames, (RENAME, event.digest)))
+        if event.name == ACCEPTED_RENAME:
+            accepts = accepts._replace(renames=(*accepts.renames, (ACCEPTED_RENAME, event.digest)))
         if record := history.recorded.get(position) or history.interrupted.get(position):
             record.accept(event.name, event.digest)
             if event.value is not None:  # An accept that was inherited from another run has no value.
@@ -413,7 +413,7 @@ class JournalReader:
     def _accept_crashes(self, source_version: str | None) -> None:
         """Let the code with this source version continue after all crashes so far."""
         for crash in self._history.crashes:
-            crash.source_versions.append(self._respelled(source_version))
+            crash.source_versions.append(self._current_version_of(source_version))
             # This is the format of the worker that asked the person.
             if source_version and self._format < STOPPED_WORK:
                 crash.lenient_source_versions.append(source_version)
@@ -439,26 +439,26 @@ class JournalReader:
         self._history.call_answers[decode(event.value or "")["message"]] = event
 
 
-_READERS: dict[str, Callable[[JournalReader, Event], None]] = {
+_HANDLER_BY_EVENT_TYPE: dict[str, Callable[[JournalReader, Event], None]] = {
     "run.started": JournalReader._started,
     CONTINUED: JournalReader._continued,
     "run.claimed": JournalReader._claimed,
     "run.parked": JournalReader._parked,
     "run.recovered": JournalReader._recovered,
-    **dict.fromkeys(SETTING_ASIDE, JournalReader._set_aside),
+    **dict.fromkeys(SET_ASIDE_EVENTS, JournalReader._set_aside),
     "run.cancelling": JournalReader._interrupted,
     "run.timed-out": JournalReader._interrupted,
     CANCEL: JournalReader._cancel_delivered,
-    **dict.fromkeys(BEGINNINGS, JournalReader._begun),
-    **dict.fromkeys(COMPLETIONS | SAGA_FACTS | SAGA_OUTCOMES, JournalReader._completed),
+    **dict.fromkeys(START_EVENTS, JournalReader._begun),
+    **dict.fromkeys(OUTCOME_EVENTS | SAGA_FACTS | SAGA_OUTCOMES, JournalReader._completed),
     "request.carried": JournalReader._carried,
     STEPS_RUNNING: JournalReader._steps_running,
-    LATE: JournalReader._late_result,
+    LATE_RESULT: JournalReader._late_result,
     MISMATCHED: JournalReader._mismatched,
-    **dict.fromkeys(ANSWERS, JournalReader._answered),
+    **dict.fromkeys(ANSWER_EVENTS, JournalReader._answered),
     ACCEPTED: JournalReader._accepted,
     **dict.fromkeys(TIMER_SHIFTS, JournalReader._timers_shifted),
-    **dict.fromkeys(THREADS, JournalReader._thread_noted),
+    **dict.fromkeys(THREAD_EVENTS, JournalReader._thread_noted),
     STEP_QUEUED: JournalReader._step_queued,
     PATCH: JournalReader._patch_taken,
     PUBLISHED: JournalReader._published,
@@ -469,10 +469,10 @@ _READERS: dict[str, Callable[[JournalReader, Event], None]] = {
 def _read_key(event: Event, operation: Recorded) -> None:
     """Set a step's idempotency key from its event, if the event has one."""
     # Searching the text first avoids decoding most events.
-    may_have_key = operation.kind == "step" and KEY in (event.value or "")
+    may_have_key = operation.kind == "step" and IDEMPOTENCY_KEY_FIELD in (event.value or "")
     if may_have_key:
         fields = decode(event.value)
-        operation.key = fields.get(KEY) if isinstance(fields, dict) else None
+        operation.key = fields.get(IDEMPOTENCY_KEY_FIELD) if isinstance(fields, dict) else None
 
 
 def _discarded_steps(event: Event) -> tuple[Recorded, ...]:

@@ -17,7 +17,7 @@ from typing import Any, Literal, NamedTuple
 
 from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.formats import FIRST_FORMAT
-from osprotocol._lifecycle.positions import is_beside
+from osprotocol._lifecycle.positions import are_concurrent
 from osprotocol._lifecycle.state import START_STEP, Event
 from osprotocol._runtime.stored.fingerprints import (
     CallDetails,
@@ -35,23 +35,23 @@ CUT_OFF = "cutOff"
 """The field of a step's failure that says whether the last try was cut off."""
 _CUT_OFF_CODES = (StepTimedOutError.code, StepCrashedError.code)
 """The error codes that mean "cut off" in the records of releases up to 0.4.0, which lack that field."""
-_PROMPT_CHARACTERS = 80
+_MAX_PROMPT_CHARACTERS = 80
 """How much of a request's prompt its description quotes."""
-_NOTHING: frozenset[Any] = frozenset()
-_CALLS = ("step", "child")
+_EMPTY_SET: frozenset[Any] = frozenset()
+_CALL_KINDS = ("step", "child")
 """The kinds of records that can be reused at any position."""
-_INFALLIBLE = ("sleep", "value", saga_records.SAGA)
+_INFALLIBLE_KINDS = ("sleep", "value", saga_records.SAGA)
 """The kinds of operations whose outcome is never a failure."""
-_SAGA_WORDS = {
+_SAGA_DESCRIPTION_BY_TYPE = {
     saga_records.COMPLETED: "the end of a saga",
     saga_records.ROLLING_BACK: "the rollback of a saga",
     saga_records.ROLLED_BACK: "the end of a saga's rollback",
 }
-_OLD = -1
+_OLD_DIGEST_SIZE = -1
 """Stands for the length of `Fingerprint.parts` in a fingerprint without an identity, as up to late 0.1."""
 
 
-class Previous(NamedTuple):
+class PreviousRun(NamedTuple):
     """The earlier child run that a new child run continues.
 
     Attributes:
@@ -133,7 +133,7 @@ class Recorded:
         self.key = key
         self.completed: Event | None = None
         self.retries = 0
-        self.accepted: frozenset[tuple[str | None, str | None]] = _NOTHING
+        self.accepted: frozenset[tuple[str | None, str | None]] = _EMPTY_SET
         self.format = FIRST_FORMAT
         self.attempt = 0
         self.borrowed: Recorded | None = None
@@ -144,7 +144,7 @@ class Recorded:
         """The digest with its details, exactly as the journal has it, for an event that copies this record."""
         return self.digest and self.digest + self._details_text
 
-    def take_details_of(self, newer: Recorded) -> None:
+    def update_details_from(self, newer: Recorded) -> None:
         """Replace the call details with those of a newer record of the same operation, if that has any."""
         if newer._details_text:
             self._details_text = newer._details_text
@@ -216,7 +216,7 @@ class Recorded:
     @property
     def is_call(self) -> bool:
         """Whether the operation is a step or a child run, which a retry can reuse at any position."""
-        return self.kind in _CALLS
+        return self.kind in _CALL_KINDS
 
     @property
     def has_old_digest(self) -> bool:
@@ -245,7 +245,7 @@ class Recorded:
         Raises:
             CorruptDatabaseError: the outcome's event has no valid value.
         """
-        if self.completed is None or self.kind in _INFALLIBLE or self.completed.type == "step.completed":
+        if self.completed is None or self.kind in _INFALLIBLE_KINDS or self.completed.type == "step.completed":
             return None
         outcome = decode(self.completed.value)
         if not isinstance(outcome, dict) or (self.kind == "child" and "status" not in outcome):
@@ -254,7 +254,7 @@ class Recorded:
             return outcome if outcome.get("expired") else None
         if self.kind == "step":
             return outcome
-        return None if outcome["status"] == "completed" else {"terminal": is_decided(outcome)}
+        return None if outcome["status"] == "completed" else {"terminal": is_terminal_outcome(outcome)}
 
     @property
     def may_have_effect(self) -> bool:
@@ -311,7 +311,7 @@ class Recorded:
         """Return whether another record has the same name and digest."""
         return (self.name, self.digest) == (other.name, other.digest)
 
-    def gives_way_to(self, newer: Recorded) -> bool:
+    def is_replaced_by(self, newer: Recorded) -> bool:
         """Return whether this operation is tentative, and a `newer` record of another call has replaced it."""
         return self.is_tentative and not self.is_same_call(newer)
 
@@ -342,13 +342,13 @@ class Recorded:
     @property
     def description(self) -> str:
         """The operation in words, for messages to people, such as "step charge"."""
-        if self.completed is not None and self.completed.type in _SAGA_WORDS:
-            return _SAGA_WORDS[self.completed.type]
+        if self.completed is not None and self.completed.type in _SAGA_DESCRIPTION_BY_TYPE:
+            return _SAGA_DESCRIPTION_BY_TYPE[self.completed.type]
         request_fields = decode(self.begun.value) if self.kind == "request" and self.begun is not None else {}
         return describe(self.kind, self.name, request_fields.get("prompt"))
 
 
-def is_decided(child: dict[str, Any]) -> bool:
+def is_terminal_outcome(child: dict[str, Any]) -> bool:
     """Return whether a child run that did not complete must not be retried automatically.
 
     That is so if it was cancelled, or its error is terminal. `child` is the value of its ``child.completed`` event.
@@ -360,7 +360,7 @@ def is_decided(child: dict[str, Any]) -> bool:
 def describe(kind: str, name: str | None, prompt: str | None = None) -> str:
     """Return an operation in words, such as "step charge". For a request, quote the beginning of its prompt."""
     if kind == "request":
-        return f"an {name}" if prompt is None else f"the {name} {prompt[:_PROMPT_CHARACTERS]!r}"
+        return f"an {name}" if prompt is None else f"the {name} {prompt[:_MAX_PROMPT_CHARACTERS]!r}"
     if kind == saga_records.SAGA and name != saga_records.SAGA:
         return f"the undo {name}"
     return {"step": f"step {name}", "child": f"child run {name}", "sleep": "a sleep"}.get(kind, f"ctx.{name}()")
@@ -375,17 +375,17 @@ class ReusableRecords:
 
     Attributes:
         by_id: all records, by their ``id()``.
-        last_taken: the position of the record that was removed last, not counting generated values; ``"0"`` at first.
-            It shows how far the code has repeated the earlier attempt.
+        last_taken_position: the position of the record that was removed last, not counting generated values; ``"0"`` at
+            first. It shows how far the code has repeated the earlier attempt.
     """
 
     def __init__(self) -> None:
         self.by_id: dict[int, Recorded] = {}
         self._index: dict[Hashable, dict[int, Recorded]] = {}
-        """The records under each key of `_keys_of`, by their ``id()``, in the order in which they were added."""
-        self._sizes: dict[int, None] = {}
-        """The `_size_of` each step's fingerprint that was ever added, as a set. It never shrinks."""
-        self.last_taken = "0"
+        """The records under each key of `_index_keys_of`, by their ``id()``, in the order in which they were added."""
+        self._part_sizes: dict[int, None] = {}
+        """The `_parts_size_of` each step's fingerprint that was ever added, as a set. It never shrinks."""
+        self.last_taken_position = "0"
 
     def __len__(self) -> int:
         return len(self.by_id)
@@ -398,58 +398,58 @@ class ReusableRecords:
         """Add a record to the pool."""
         self.by_id[id(recorded)] = recorded
         if recorded.kind == "step":
-            self._sizes[_size_of(recorded.fingerprint)] = None
-        for key in _keys_of(recorded):
+            self._part_sizes[_parts_size_of(recorded.fingerprint)] = None
+        for key in _index_keys_of(recorded):
             self._index.setdefault(key, {})[id(recorded)] = recorded
 
     def remove(self, recorded: Recorded) -> None:
-        """Remove a record, which must be in the pool, and update `last_taken`."""
+        """Remove a record, which must be in the pool, and update `last_taken_position`."""
         del self.by_id[id(recorded)]
-        self.last_taken = self.last_taken if recorded.kind == "value" else recorded.position
-        for key in _keys_of(recorded):
+        self.last_taken_position = self.last_taken_position if recorded.kind == "value" else recorded.position
+        for key in _index_keys_of(recorded):
             del self._index[key][id(recorded)]
 
     @property
     def has_old_steps(self) -> bool:
         """Whether a step in the pool may have the digest of an earlier release; see `Recorded.has_old_digest`."""
-        return _OLD in self._sizes
+        return _OLD_DIGEST_SIZE in self._part_sizes
 
-    def _under(self, *key: Hashable) -> Iterable[Recorded]:
-        """Return a live view of the records under one index key of `_keys_of`."""
+    def _lookup(self, *key: Hashable) -> Iterable[Recorded]:
+        """Return a live view of the records under one index key of `_index_keys_of`."""
         return self._index.get(key, {}).values()
 
     def at(self, position: str) -> list[Recorded]:
         """Return the records that were recorded at `position`."""
-        return list(self._under(position))
+        return list(self._lookup(position))
 
-    def identical_call_of(self, other: Recorded) -> Recorded | None:
+    def find_same_call(self, other: Recorded) -> Recorded | None:
         """Return the record with the same kind, name, digest and position as `other`, or None."""
-        same_calls = self._under(other.kind, other.name, other.digest)
+        same_calls = self._lookup(other.kind, other.name, other.digest)
         return next((record for record in same_calls if record.position == other.position), None)
 
     def with_name(self, kind: str, name: str) -> Iterable[Recorded]:
         """Return the records of one step or workflow, whatever their arguments."""
-        return self._under(kind, name)
+        return self._lookup(kind, name)
 
     def interrupted(self, name: str, position: str) -> list[Recorded]:
         """Return the interrupted calls of the step `name`, except those in branches parallel to `position`."""
-        return [step for step in self._under(STEPS_RUNNING, name) if not is_beside(step.position, position)]
+        return [step for step in self._lookup(STEPS_RUNNING, name) if not are_concurrent(step.position, position)]
 
     def with_digest(self, name: str, digest: str) -> Iterable[Recorded]:
         """Return the steps with this name and exactly this digest."""
-        return self._under("step", name, digest)
+        return self._lookup("step", name, digest)
 
     def with_arguments(self, name: str, arguments_digest: str, kind: str = "step") -> Iterable[Recorded]:
         """Return the calls with this name and this `Fingerprint.arguments`, whatever else differs."""
-        return self._under(kind, name, "arguments", arguments_digest)
+        return self._lookup(kind, name, "arguments", arguments_digest)
 
     def with_other_parts(self, name: str, fingerprint: Fingerprint) -> Iterator[Recorded]:
         """Yield the steps of this name whose arguments have more or fewer parts, or an earlier release's digest.
 
         Such a step may be the same call although its digest differs, for example after a deploy has added a field.
         """
-        for size in sorted(self._sizes.keys() - {_size_of(fingerprint)}):
-            yield from self._under("step", name, size)
+        for size in sorted(self._part_sizes.keys() - {_parts_size_of(fingerprint)}):
+            yield from self._lookup("step", name, size)
 
     def take_for(self, event: Event, digest: str | None) -> Recorded | None:
         """Remove and return the record whose outcome a journal event has reused; None if there is none.
@@ -458,7 +458,7 @@ class ReusableRecords:
         the event's digest without its details.
         """
         kind, position = event.type.partition(".")[0], event.position or ""
-        answers = self._under(kind, event.name, digest) if kind == "request" else ()
+        answers = self._lookup(kind, event.name, digest) if kind == "request" else ()
         same_answers = [answer for answer in answers if answer.last.value == event.value]
         if not same_answers:
             return self.take(position, kind, event.name, digest)
@@ -487,47 +487,50 @@ class ReusableRecords:
             is_same: returns whether a record with that kind, name and position is the same call. By default, the
                 digests are compared.
         """
-        equal_by_id = self._equal(kind, name, digest)
+        equal_by_id = self._equal_records(kind, name, digest)
         at_position = (record for record in self.at(position) if (record.kind, record.name) == (kind, name))
         match = next(filter(is_same or (lambda record: id(record) in equal_by_id), at_position), None)
         is_counted_generated_value = kind == "value" and bool(digest)
-        may_have_moved = kind in _CALLS or is_counted_generated_value
+        may_have_moved = kind in _CALL_KINDS or is_counted_generated_value
         if match is None and may_have_moved:
             match = next(iter(equal_by_id.values()), None)
         if match is not None:
             self.remove(match)
         return match
 
-    def _equal(self, kind: str, name: str | None, digest: str | None) -> dict[int, Recorded]:
+    def _equal_records(self, kind: str, name: str | None, digest: str | None) -> dict[int, Recorded]:
         """Return the records with this digest, by ``id()``.
 
         If a step or child run has none, return the records with an old digest, which covers only the arguments, for the
         same arguments.
         """
         equal = self._index.get((kind, name, digest), {})
-        if equal or kind not in _CALLS:
+        if equal or kind not in _CALL_KINDS:
             return equal
         arguments_digest = parse_fingerprint(digest or "").arguments
         same_arguments = (
             self.with_arguments(name or "", arguments_digest)
             if kind == "step"
-            else self._under(kind, name, arguments_digest)
+            else self._lookup(kind, name, arguments_digest)
         )
         return {id(record): record for record in same_arguments if record.has_old_digest}
 
 
-def _size_of(fingerprint: Fingerprint) -> int:
-    """Return the length of a fingerprint's parts, which is proportional to their number; `_OLD` for an old digest."""
-    return _OLD if fingerprint.identity is None else len(fingerprint.parts)
+def _parts_size_of(fingerprint: Fingerprint) -> int:
+    """Return the length of a fingerprint's parts, or `_OLD_DIGEST_SIZE` for an old digest.
+
+    The length is proportional to the number of parts.
+    """
+    return _OLD_DIGEST_SIZE if fingerprint.identity is None else len(fingerprint.parts)
 
 
-def _keys_of(recorded: Recorded) -> list[Hashable]:
+def _index_keys_of(recorded: Recorded) -> list[Hashable]:
     """Return the keys under which the pool indexes a record. Each lookup method uses one of these shapes."""
     operation = recorded.kind, recorded.name
     keys: list[Hashable] = [(recorded.position,), operation, (*operation, recorded.digest)]
     if recorded.is_call:
         keys.append((*operation, "arguments", recorded.fingerprint.arguments))
-        keys.append((*operation, _size_of(recorded.fingerprint)))
+        keys.append((*operation, _parts_size_of(recorded.fingerprint)))
     if recorded.is_interrupted:
         keys.append((STEPS_RUNNING, recorded.name))
     return keys

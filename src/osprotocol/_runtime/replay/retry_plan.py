@@ -18,7 +18,14 @@ from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from itertools import dropwhile
 from typing import Any, NamedTuple
 
-from osprotocol._lifecycle.positions import after, behind, furthest, host_of, is_past, repeated
+from osprotocol._lifecycle.positions import (
+    downstream_of,
+    failures_to_retry,
+    host_of,
+    is_past,
+    last_operation_by_branch,
+    next_position,
+)
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded
@@ -54,12 +61,14 @@ def plan_retry(history: History, causes: Sequence[str], *, is_automatic: bool = 
     """
     sagas = SagaOutline(history)
     failures = _unhandled_failures(sagas.history, causes) | sagas.failures(causes)
-    repeats = _failures_to_repeat(sagas.history, failures, sagas.causes_among(causes), is_automatic=is_automatic)
+    repeats = _failures_to_repeat(sagas.history, failures, sagas.collapse_causes(causes), is_automatic=is_automatic)
     if repeats is None:
         return RetryPlan()
     # Sagas also begin again if they are a cause and were stopped, or if a cancel or timeout rolled them back.
     stopped_sagas = filter(sagas.was_stopped, causes)
-    repeatable = _without([*repeats, *stopped_sagas, *sagas.interrupted()], sagas.settled(failures))
+    repeatable = _without(
+        [*repeats, *stopped_sagas, *sagas.interrupted_blocks()], sagas.unrepeatable_failures(failures)
+    )
     return _plan(sagas, repeatable, failures, is_automatic=is_automatic)
 
 
@@ -69,7 +78,7 @@ def plan_after_interruption(history: History, *, is_automatic: bool = False) -> 
     Nothing has failed, so only the sagas that the interruption has rolled back or overtaken are repeated.
     """
     sagas = SagaOutline(history)
-    interrupted = [*sagas.interrupted(), *sagas.overtaken()]
+    interrupted = [*sagas.interrupted_blocks(), *sagas.blocks_ended_after_interruption()]
     if not interrupted:
         return RetryPlan()
     return _plan(sagas, interrupted, (), is_automatic=is_automatic)
@@ -89,17 +98,17 @@ def _plan(
     history = sagas.history
     repeats = dict.fromkeys((*to_repeat, *sagas.stopped_by(to_repeat)))
     cleanup = _cleanup_after(history, repeats)
-    pinned = sagas.pinned(repeats, cleanup)
-    seen_outcomes = _outcomes_from(history, repeats)
+    pinned = sagas.pinned_positions(repeats, cleanup)
+    seen_outcomes = _outcomes_since(history, repeats)
     dependents = _dependents(history, repeats, seen_outcomes, cleanup, pinned)
     withdrawn = _withdrawn_in_hosts(history, _without(filter(failures.__contains__, seen_outcomes), pinned))
-    reusable = [*_worth_reusing(sagas, dependents, repeats, is_automatic=is_automatic), *withdrawn.steps_in_doubt]
+    reusable = [*_reusable_dependents(sagas, dependents, repeats, is_automatic=is_automatic), *withdrawn.steps_in_doubt]
     # These records no longer say what is true, so they are forgotten even if they could be offered.
     outdated = [*_unread_messages(history, {*repeats, *dependents}), *_finished_late(history, reusable)]
 
     offered = _without(reusable, outdated)
     forgotten = _without([*repeats, *dependents, *withdrawn.children, *outdated], offered)
-    return RetryPlan(sagas.expanded(forgotten), offered, _cut_off(history, forgotten))
+    return RetryPlan(sagas.expanded(forgotten), offered, _cut_off_steps(history, forgotten))
 
 
 def _without(positions: Iterable[str], others: Iterable[str]) -> tuple[str, ...]:
@@ -125,7 +134,7 @@ def _unhandled_failures(history: History, causes: Collection[str]) -> dict[str, 
 
 def _withdrawn_after(history: History, failures: Iterable[str], causes: Iterable[str]) -> list[str]:
     """Return the `failures` that are operations which hosted code withdrew after a cause in the same `ctx.host`."""
-    first_by_host = _first_by_host(history, causes)
+    first_by_host = _first_outcome_by_host(history, causes)
     withdrawn = []
     for position in failures:
         record, cause = history.recorded[position], first_by_host.get(host_of(position))
@@ -166,10 +175,10 @@ def _failures_to_repeat(
         if causes and failures.keys().isdisjoint(causes):
             return None
         causes = [cause for cause in causes if cause in failures]
-    return dict.fromkeys(repeated(history.recorded, failures, causes))
+    return dict.fromkeys(failures_to_retry(history.recorded, failures, causes))
 
 
-def _cut_off(history: History, forgotten: Iterable[str]) -> tuple[Recorded, ...]:
+def _cut_off_steps(history: History, forgotten: Iterable[str]) -> tuple[Recorded, ...]:
     """Return the forgotten at-most-once steps that were stopped midway, and so may have had their effect."""
     records = filter(None, map(history.recorded.get, forgotten))
     return tuple(record for record in records if record.has_unknown_effect)
@@ -178,7 +187,7 @@ def _cut_off(history: History, forgotten: Iterable[str]) -> tuple[Recorded, ...]
 # ------------------------------------------------------ what may depend on it
 
 
-def _outcomes_from(history: History, failures: Collection[str]) -> list[str]:
+def _outcomes_since(history: History, failures: Collection[str]) -> list[str]:
     """Return the positions of all outcomes from the first of these `failures` on, in the order of their delivery."""
     outcomes = (position for position in history.order if position != CANCEL)
     return list(dropwhile(lambda position: position not in failures, outcomes))
@@ -197,15 +206,15 @@ def _dependents(
         failures: the positions of the repeated failures, which are not part of the result.
         seen_outcomes: the positions of the first failure and of the outcomes delivered after it.
         cleanup: the positions of what stopped branches called after the failure.
-        pinned: the positions that must stay because of a saga; see `SagaOutline.pinned`.
+        pinned: the positions that must stay because of a saga; see `SagaOutline.pinned_positions`.
     """
-    positions = (*behind(history.recorded, seen_outcomes), *hosted_after(history, failures), *cleanup)
+    positions = (*downstream_of(history.recorded, seen_outcomes), *hosted_after(history, failures), *cleanup)
     return {position: history.recorded[position] for position in _without(positions, (*failures, *pinned))}
 
 
 def hosted_after(history: History, outcomes: Iterable[str]) -> list[str]:
     """Return the positions of the hosted operations that began after one of the `outcomes` in their `ctx.host`."""
-    first_by_host = _first_by_host(history, outcomes)
+    first_by_host = _first_outcome_by_host(history, outcomes)
     if not first_by_host:
         return []
     return [
@@ -215,7 +224,7 @@ def hosted_after(history: History, outcomes: Iterable[str]) -> list[str]:
     ]
 
 
-def _first_by_host(history: History, outcomes: Iterable[str]) -> dict[str, Event]:
+def _first_outcome_by_host(history: History, outcomes: Iterable[str]) -> dict[str, Event]:
     """Return the event of the earliest of these `outcomes` in each `ctx.host`, by the position of the host."""
     first_by_host: dict[str, Event] = {}
     for position in outcomes:
@@ -244,7 +253,7 @@ def _cleanup_after(history: History, failures: Iterable[str]) -> list[str]:
     return list(filter(history.markers.is_cleanup, later))
 
 
-class _Withdrawn(NamedTuple):
+class _WithdrawnOperations(NamedTuple):
     """The positions of the operations that hosted code has withdrawn because of the failure.
 
     The retry sets them aside. Without the failure, the code would not withdraw them again, and would wait for them
@@ -259,9 +268,9 @@ class _Withdrawn(NamedTuple):
     children: list[str]
 
 
-def _withdrawn_in_hosts(history: History, failures: Iterable[str]) -> _Withdrawn:
+def _withdrawn_in_hosts(history: History, failures: Iterable[str]) -> _WithdrawnOperations:
     """Return the `failures` that are withdrawn child runs or withdrawn at-most-once steps in a `ctx.host`."""
-    withdrawn = _Withdrawn([], [])
+    withdrawn = _WithdrawnOperations([], [])
     for position in filter(host_of, failures):
         record = history.recorded[position]
         if record.was_withdrawn_in_doubt:
@@ -274,15 +283,15 @@ def _withdrawn_in_hosts(history: History, failures: Iterable[str]) -> _Withdrawn
 # --------------------------------------------------------- what can be reused
 
 
-def _worth_reusing(
+def _reusable_dependents(
     sagas: SagaOutline, dependents: Mapping[str, Recorded], failures: Iterable[str], *, is_automatic: bool
 ) -> list[str]:
     """Return the positions of the dependents to offer for reuse. The retry executes the others again."""
-    after_failures = set(behind(dependents, failures))
+    after_failures = set(downstream_of(dependents, failures))
     reusable = []
     for position, record in dependents.items():
         # A saga that has rolled back has no results left to reuse.
-        if position in sagas.undone:
+        if position in sagas.rolled_back_blocks:
             continue
         # A completed saga must not wait again halfway, because a rollback there would undo only a part of its work.
         may_wait_again = not sagas.is_in_block(position)
@@ -307,8 +316,8 @@ def _unread_messages(history: History, leaving: Set[str]) -> list[str]:
     unread = [position for position, record in history.recorded.items() if _is_unread_message(history, record)]
     if not unread:
         return []
-    reached = furthest(history.recorded.keys() - leaving)
-    return [position for position in unread if not is_past(reached, after(position))]
+    reached = last_operation_by_branch(history.recorded.keys() - leaving)
+    return [position for position in unread if not is_past(reached, next_position(position))]
 
 
 def _is_unread_message(history: History, record: Recorded) -> bool:
@@ -316,7 +325,7 @@ def _is_unread_message(history: History, record: Recorded) -> bool:
     if (record.kind, record.name) != ("request", "message"):
         return False
     if record.completed is None:
-        return history.closed_as(record) == "answered"
+        return history.closing_outcome_of(record) == "answered"
     return history.markers.has(record.position, UnreadAnswer())
 
 

@@ -20,7 +20,7 @@ from osprotocol.errors import CorruptDatabaseError
 
 
 @dataclass
-class Block:
+class SagaBlock:
     """The events that mark the progress of one `ctx.saga` block. Each is None until it has happened.
 
     Attributes:
@@ -51,7 +51,7 @@ class Block:
         return None if self.rolling_back is None else decode(self.rolling_back.value)["cause"]
 
     @property
-    def skipped(self) -> list[str]:
+    def skipped_undos(self) -> list[str]:
         """The names of the undos that a person has skipped; empty until the rollback has ended."""
         return [] if self.rolled_back is None else list(decode(self.rolled_back.value)["skipped"])
 
@@ -61,19 +61,19 @@ class Block:
         return self.rolled_back is not None and bool(decode(self.rolled_back.value).get("skippedWait"))
 
 
-def blocks_in(recorded: Mapping[str, Recorded]) -> dict[str, Block]:
+def blocks_in(recorded: Mapping[str, Recorded]) -> dict[str, SagaBlock]:
     """Return the saga blocks by position, in the order in which they began. This scans all records.
 
     Raises:
         CorruptDatabaseError: an event belongs to a block that has not begun.
     """
-    blocks: dict[str, Block] = {}
+    blocks: dict[str, SagaBlock] = {}
     for position, record in recorded.items():
         event = record.last
         if record.kind != saga_records.SAGA or event.type == saga_records.UNDO_REGISTERED:
             continue
         if event.type == saga_records.STARTED:
-            blocks[position] = Block(event)
+            blocks[position] = SagaBlock(event)
             continue
         block = blocks.get(group_of(position))
         if block is None:
@@ -87,7 +87,7 @@ def blocks_in(recorded: Mapping[str, Recorded]) -> dict[str, Block]:
     return blocks
 
 
-def rolled_back(blocks: Mapping[str, Block]) -> dict[str, Block]:
+def outermost_rolled_back(blocks: Mapping[str, SagaBlock]) -> dict[str, SagaBlock]:
     """Return the blocks that have finished their rollback, except those nested in another such block."""
     all_rolled_back = {position: block for position, block in blocks.items() if block.rolled_back is not None}
     return {
@@ -104,7 +104,7 @@ def block_of(position: str, blocks: Collection[str]) -> str | None:
     return next(filter(blocks.__contains__, reversed((position, *groups_around(position)))), None)
 
 
-def is_in_rollback(position: str, blocks: Mapping[str, Block]) -> bool:
+def is_in_rollback(position: str, blocks: Mapping[str, SagaBlock]) -> bool:
     """Return whether `position` is directly in a block's rollback, as an undo or an event of the rollback is."""
     group = group_of(position)
     return group in blocks and position.startswith(saga_records.rollback_prefix(group, blocks[group].branch))
@@ -124,7 +124,7 @@ def undos_by_block(recorded: Mapping[str, Recorded], blocks: Collection[str]) ->
     return undos
 
 
-def last_registrations(recorded: Mapping[str, Recorded], blocks: Collection[str]) -> dict[str | None, int]:
+def last_undo_number_by_block(recorded: Mapping[str, Recorded], blocks: Collection[str]) -> dict[str | None, int]:
     """Return the event number of the newest undo registration in each outermost block that has one, by position."""
     return {
         block_of(position, blocks): record.last.number

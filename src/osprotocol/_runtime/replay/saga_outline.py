@@ -15,12 +15,23 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from osprotocol._lifecycle import saga_records
-from osprotocol._lifecycle.positions import after, behind, furthest, groups_around, is_past
+from osprotocol._lifecycle.positions import (
+    downstream_of,
+    groups_around,
+    is_past,
+    last_operation_by_branch,
+    next_position,
+)
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.replay.saga_blocks import block_of, is_in_rollback, last_registrations, rolled_back
+from osprotocol._runtime.replay.saga_blocks import (
+    block_of,
+    is_in_rollback,
+    last_undo_number_by_block,
+    outermost_rolled_back,
+)
 
-_INTERRUPTIONS = ("cancel", *saga_records.HALTING_CAUSES)
+_INTERRUPTION_CAUSES = ("cancel", *saga_records.HALTING_CAUSES)
 """The causes of a rollback that come from outside the code: a cancel, the run's timeout, or the end of its cleanup
 time."""
 
@@ -29,36 +40,36 @@ class SagaOutline:
     """What the sagas in a history mean for its retry. The given history is not changed.
 
     Attributes:
-        undone: the outermost blocks that have rolled back, by position.
+        rolled_back_blocks: the outermost blocks that have rolled back, by position.
         history: the collapsed history. It has one record for each of those blocks, whose outcome is the end of the
             rollback, and none of the records inside them.
     """
 
     def __init__(self, full_history: History) -> None:
-        self._whole = full_history
+        self._full_history = full_history
         self._blocks = full_history.saga_blocks()
-        self.undone = rolled_back(self._blocks)
-        self._records_by_block: dict[str, list[Recorded]] = {position: [] for position in self.undone}
+        self.rolled_back_blocks = outermost_rolled_back(self._blocks)
+        self._records_by_block: dict[str, list[Recorded]] = {position: [] for position in self.rolled_back_blocks}
         """The records that were collapsed into each rolled-back block. `_collapse` fills the lists."""
-        self.history = self._collapse() if self.undone else full_history
+        self.history = self._collapse() if self.rolled_back_blocks else full_history
 
     def _collapse(self) -> History:
         """Return the history with one record for each rolled-back block, and collect the records inside the blocks."""
         recorded: dict[str, Recorded] = {}
         block_by_end: dict[str | None, str] = {}
-        for position, record in self._whole.recorded.items():
-            block = block_of(position, self.undone)
+        for position, record in self._full_history.recorded.items():
+            block = block_of(position, self.rolled_back_blocks)
             if block is None:
                 recorded[position] = record
             elif block != position:
                 self._records_by_block[block].append(record)
-            elif (end := self.undone[block].rolled_back) is not None:
+            elif (end := self.rolled_back_blocks[block].rolled_back) is not None:
                 recorded[block] = Recorded(record.kind, record.name, None, begun=record.last)
                 recorded[block].completed = end._replace(position=block)
                 block_by_end[end.position] = block
         # In the order of outcomes, a block takes the place of the end of its rollback. Its other outcomes drop out.
-        order = (block_by_end.get(position, position) for position in self._whole.order)
-        return self._whole.with_operations(recorded, list(filter(recorded.__contains__, order)))
+        order = (block_by_end.get(position, position) for position in self._full_history.order)
+        return self._full_history.with_operations(recorded, list(filter(recorded.__contains__, order)))
 
     def expanded(self, positions: Sequence[str]) -> tuple[str, ...]:
         """Return the `positions`, followed by all positions inside the rolled-back blocks among them."""
@@ -71,18 +82,18 @@ class SagaOutline:
 
     # -------------------------------------------------------------- what failed
 
-    def causes_among(self, positions: Iterable[str]) -> list[str]:
+    def collapse_causes(self, positions: Iterable[str]) -> list[str]:
         """Return the causes of a failure, with each position inside a rolled-back block replaced by the block's.
 
         A stopped block is only a consequence of another failure, so it is left out. If nothing else remains, the
         stopped blocks do count, since the code itself has then raised.
         """
-        causes = dict.fromkeys(block_of(position, self.undone) or position for position in positions)
+        causes = dict.fromkeys(block_of(position, self.rolled_back_blocks) or position for position in positions)
         return [cause for cause in causes if not self.was_stopped(cause)] or list(causes)
 
     def was_stopped(self, position: str) -> bool:
         """Return whether `position` is that of a block that rolled back because its branch was stopped."""
-        return position in self.undone and self.undone[position].cause == "stop"
+        return position in self.rolled_back_blocks and self.rolled_back_blocks[position].cause == "stop"
 
     def failures(self, causes: Collection[str]) -> dict[str, dict[str, Any]]:
         """Return the failure of each rolled-back block that raised an error or is one of the `causes`, by position.
@@ -92,7 +103,7 @@ class SagaOutline:
         cause_positions = set(causes)
         return {
             position: {"terminal": self._is_terminal(position, cause_positions)}
-            for position, block in self.undone.items()
+            for position, block in self.rolled_back_blocks.items()
             if block.cause == "error" or position in cause_positions
         }
 
@@ -110,7 +121,7 @@ class SagaOutline:
             reasons = failed[-1:]
         return any(record.is_denied or (record.failure or {}).get("terminal") for record in reasons)
 
-    def settled(self, failures: Iterable[str]) -> set[str]:
+    def unrepeatable_failures(self, failures: Iterable[str]) -> set[str]:
         """Return the `failures` inside completed sagas that a retry must not repeat.
 
         A failure is settled if the saga registered an undo after it. Repeating the failure would reopen the saga
@@ -120,32 +131,32 @@ class SagaOutline:
         if not self._blocks:
             return set()
         recorded = self.history.recorded
-        last_undo_number = last_registrations(recorded, self._blocks)
-        reached = furthest(recorded)
+        last_undo_number = last_undo_number_by_block(recorded, self._blocks)
+        reached = last_operation_by_branch(recorded)
         settled = set()
         for position in failures:
             block = block_of(position, self._blocks)
             if block is None:
                 continue
-            is_relied_on = self._blocks[block].completed is not None and is_past(reached, after(block))
+            is_relied_on = self._blocks[block].completed is not None and is_past(reached, next_position(block))
             if is_relied_on or last_undo_number.get(block, 0) > recorded[position].last.number:
                 settled.add(position)
         return settled
 
-    def interrupted(self) -> list[str]:
+    def interrupted_blocks(self) -> list[str]:
         """Return the blocks that rolled back because of a cancel or the run's timeout.
 
         A replay would never get to such a rollback, so these blocks have to begin again.
         """
-        return [position for position, block in self.undone.items() if block.cause in _INTERRUPTIONS]
+        return [position for position, block in self.rolled_back_blocks.items() if block.cause in _INTERRUPTION_CAUSES]
 
-    def overtaken(self) -> list[str]:
+    def blocks_ended_after_interruption(self) -> list[str]:
         """Return the blocks whose rollback ended after a cancel or the run's timeout, whatever had caused it."""
         # The number is 0 if the attempt was not interrupted.
-        interruption_number = self._whole.interruption_event
+        interruption_number = self._full_history.interruption_event_number
         return [
             position
-            for position in self.undone
+            for position in self.rolled_back_blocks
             if 0 < interruption_number < self.history.recorded[position].last.number
         ]
 
@@ -164,12 +175,14 @@ class SagaOutline:
         Each block maps to the position of the group, such as a race, that stopped it for a reason of its own. None
         means that there is no such group, so the failure may have stopped the block.
         """
-        stopped = list(filter(self.was_stopped, self.undone))
+        stopped = list(filter(self.was_stopped, self.rolled_back_blocks))
         if not stopped:
             return {}
         recorded = self.history.recorded
-        first_by_group = _first_by_group(recorded, repeats)
-        reached = furthest(position for position in recorded if not self.history.markers.is_cleanup(position))
+        first_by_group = _first_outcome_by_group(recorded, repeats)
+        reached = last_operation_by_branch(
+            position for position in recorded if not self.history.markers.is_cleanup(position)
+        )
         group_by_block = {}
         for block in stopped:
             groups = list(groups_around(block))
@@ -183,7 +196,7 @@ class SagaOutline:
                 )
         return group_by_block
 
-    def pinned(self, repeats: Collection[str], cleanup: Iterable[str]) -> set[str]:
+    def pinned_positions(self, repeats: Collection[str], cleanup: Iterable[str]) -> set[str]:
         """Return the positions that a retry keeps although they may have come after a failure in another branch.
 
         These are the sagas in the other branches, and everything that led to them. A saga that lost its position would
@@ -197,7 +210,7 @@ class SagaOutline:
         if not self._blocks:
             return set()
         recorded = self.history.recorded
-        leaving = {*repeats, *behind(recorded, repeats)}
+        leaving = {*repeats, *downstream_of(recorded, repeats)}
         blocks_of_cleanup = self._blocks.keys() & cleanup
         group_by_block = self._stopped_after(repeats)
         # Collect the position just after each saga record that stays. A block that a race has stopped pins the whole
@@ -207,13 +220,13 @@ class SagaOutline:
             # Merely entering a block pins nothing. A registered undo, a completion or a rollback does.
             is_progress = record.kind == saga_records.SAGA and not record.begins_saga
             if is_progress and position not in leaving and block_of(position, blocks_of_cleanup) is None:
-                ends.append(after(group_by_block.get(position) or position))
-        reached = furthest(ends)
+                ends.append(next_position(group_by_block.get(position) or position))
+        reached = last_operation_by_branch(ends)
         enclosing = {group for end in ends for group in groups_around(end)}
-        return {position for position in recorded if position in enclosing or is_past(reached, after(position))}
+        return {position for position in recorded if position in enclosing or is_past(reached, next_position(position))}
 
 
-def _first_by_group(recorded: Mapping[str, Recorded], positions: Iterable[str]) -> dict[str, int]:
+def _first_outcome_by_group(recorded: Mapping[str, Recorded], positions: Iterable[str]) -> dict[str, int]:
     """Return the event number of the earliest outcome at these `positions` in each group, by the group's position."""
     first_number_by_group: dict[str, int] = {}
     for record in filter(None, map(recorded.get, positions)):

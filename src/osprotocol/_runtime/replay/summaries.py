@@ -16,9 +16,9 @@ from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.stored.events import ACCEPTED, PATCH
 from osprotocol._values.large import large_value_in
 
-_OF_CHILDREN = ("child.waiting", "child.moving")
+_CHILD_TRACKING_EVENTS = ("child.waiting", "child.moving")
 """The events that only report that a child run has begun or stopped waiting."""
-_OF_A_WAKE = ("run.claimed", "run.status", "run.progress", "run.parked")
+_WAKEUP_EVENTS = ("run.claimed", "run.status", "run.progress", "run.parked")
 """The events that one wakeup of a parked run may add."""
 
 
@@ -55,8 +55,8 @@ class EventCounts:
         These are patches, accepts, the events that track the waits of child runs, and the events of one wakeup for each
         child run that has ended.
         """
-        wakeup_events = min(sum(self[type] for type in _OF_A_WAKE), self["child.ended"] * len(_OF_A_WAKE))
-        return wakeup_events + sum(self[type] for type in (PATCH, ACCEPTED, *_OF_CHILDREN))
+        wakeup_events = min(sum(self[type] for type in _WAKEUP_EVENTS), self["child.ended"] * len(_WAKEUP_EVENTS))
+        return wakeup_events + sum(self[type] for type in (PATCH, ACCEPTED, *_CHILD_TRACKING_EVENTS))
 
 
 class EndedPause(NamedTuple):
@@ -72,17 +72,17 @@ class TimerShifts(NamedTuple):
     Attributes:
         pauses: the start and end time of each pause that has ended.
         paused_at: when the newest pause was requested or took effect; None if the run was never paused.
-        skipped: the newest event with which someone cut short the retry delays that had begun; None if nobody has.
+        skip_event: the newest event with which someone cut short the retry delays that had begun; None if nobody has.
     """
 
     pauses: tuple[EndedPause, ...] = ()
     paused_at: int | None = None
-    skipped: Event | None = None
+    skip_event: Event | None = None
 
-    def after(self, event: Event) -> TimerShifts:
+    def with_event(self, event: Event) -> TimerShifts:
         """Return a copy that includes one more event, whose type is one of `TIMER_SHIFTS`."""
         if event.type == DELAY_SKIPPED:
-            return self._replace(skipped=event)
+            return self._replace(skip_event=event)
         if event.type != "run.resumed":
             return self._replace(paused_at=event.at)
         if self.paused_at is None:
@@ -96,12 +96,12 @@ class DeliveredCancel(NamedTuple):
     Attributes:
         at: when the cancel was delivered.
         format: the newest journal format known to the worker that delivered it.
-        event: the number of the ``cancel.delivered`` event.
+        event_number: the number of the ``cancel.delivered`` event.
     """
 
     at: int | None = None
     format: int = NEWEST_FORMAT
-    event: int = 0
+    event_number: int = 0
 
 
 class Accept(NamedTuple):

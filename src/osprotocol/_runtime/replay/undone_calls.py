@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from osprotocol._lifecycle.positions import groups_around, is_beside
+from osprotocol._lifecycle.positions import are_concurrent, groups_around
 from osprotocol._runtime.replay.marker_index import MarkerIndex
 from osprotocol._runtime.stored.markers import RepeatedCall, UndoneCall
 
@@ -46,11 +46,11 @@ class UndoneCalls:
         self._markers = markers
         self._arguments_by_position: dict[str, str] = {}
         """The digest of the arguments of each discarded call, by its position."""
-        for position, marker in markers.of(UndoneCall):
+        for position, marker in markers.of_class(UndoneCall):
             facts = UndoneCall.Facts.parse(markers.value_of(position, marker))
             if (facts.kind, facts.name) == (kind, name) and (is_at_most_once or facts.nested):
                 self._arguments_by_position[position] = facts.arguments
-        self._repeater_by_position = {marker.earlier: position for position, marker in markers.of(RepeatedCall)}
+        self._repeater_by_position = {marker.earlier: position for position, marker in markers.of_class(RepeatedCall)}
         """The position of the new call that has settled a discarded call, by the position of the discarded call."""
 
     def take(self, position: str, argument_digests: Iterable[str]) -> Repetition | None:
@@ -81,7 +81,7 @@ class UndoneCalls:
         ):
             return Repetition(same_arguments, (same_arguments,))
         # A call in a branch parallel to the saga is not suspected.
-        suspects = (earlier for earlier in unsettled if not is_beside(self._saga_of(earlier), position))
+        suspects = (earlier for earlier in unsettled if not are_concurrent(self._saga_of(earlier), position))
         return next(map(Repetition, suspects), None)
 
     def _saga_of(self, position: str) -> str:

@@ -18,21 +18,21 @@ from typing import NamedTuple
 
 from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle.completion import CLEANUP_INTERRUPTED
-from osprotocol._lifecycle.positions import HOSTED, behind, group_of, host_of, is_beside
+from osprotocol._lifecycle.positions import HOSTED, are_concurrent, downstream_of, group_of, host_of
 from osprotocol._lifecycle.saga_records import ROLLING_BACK
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.stored.events import CANCEL, COMPLETIONS, LATE, SETTING_ASIDE
+from osprotocol._runtime.stored.events import CANCEL, LATE_RESULT, OUTCOME_EVENTS, SET_ASIDE_EVENTS
 from osprotocol._store.checkpoints import CheckpointRow
 from osprotocol._store.reader import Need, Reader, last_successor
 from osprotocol._store.rows import event_of_row
 from osprotocol._values.json import decode, reads_stored
 from osprotocol.protocol.events import STEPS_RUNNING
 
-_UNKNOWN = "it is not known what has run since"
+_UNKNOWN_REASON = "it is not known what has run since"
 """The reason to start over when a run or event that the search needs cannot be found."""
 
 
-class _Call(NamedTuple):
+class _ExecutedCall(NamedTuple):
     """A step or child run in a journal.
 
     Attributes:
@@ -55,20 +55,22 @@ def reason_to_start_over(reader: Reader, checkpoint: CheckpointRow, run: RunStat
     """
     saving_run = run if checkpoint.run == run.key else reader.load(checkpoint.run)
     if saving_run is None:
-        return _UNKNOWN
-    step = _Call(checkpoint.position, checkpoint.step, to_iso(checkpoint.saved_at))
+        return _UNKNOWN_REASON
+    step = _ExecutedCall(checkpoint.position, checkpoint.step, to_iso(checkpoint.saved_at))
     events = _work_since(reader, saving_run, checkpoint.event, step.position)
-    if host_of(step.position) and not (saving_run.is_final or any(_ends(event, step) for event in events)):
+    if host_of(step.position) and not (saving_run.is_final or any(_may_end_wait(event, step) for event in events)):
         return None  # The code in `ctx.host` still waits for the step, so all its other calls are parallel to it.
     return _reason_between(reader, saving_run, run, step, events)
 
 
-def _ends(event: Event, step: _Call) -> bool:
+def _may_end_wait(event: Event, step: _ExecutedCall) -> bool:
     """Return whether the code may have stopped waiting for `step` at this event."""
-    return _is_outcome_of(event, step) or event.type in (CANCEL, ROLLING_BACK, *SETTING_ASIDE)
+    return _is_outcome_of(event, step) or event.type in (CANCEL, ROLLING_BACK, *SET_ASIDE_EVENTS)
 
 
-def _reason_between(reader: Reader, first: RunState, last: RunState, call: _Call, events: list[Event]) -> str | None:
+def _reason_between(
+    reader: Reader, first: RunState, last: RunState, call: _ExecutedCall, events: list[Event]
+) -> str | None:
     """Return a reason to start over from a run, its retries or the parents that awaited them; None if there is none.
 
     Args:
@@ -80,7 +82,7 @@ def _reason_between(reader: Reader, first: RunState, last: RunState, call: _Call
     """
     retries = _retries_between(reader, first, last)
     if retries is None:
-        return _UNKNOWN
+        return _UNKNOWN_REASON
     reason = _reason_in(events, call)
     for retry in retries:
         if reason is not None:
@@ -107,20 +109,20 @@ def _reason_in_parents(reader: Reader, first: RunState, last: RunState, saved_at
         return None
     parent = reader.load(child.parent)
     if parent is None:
-        return _UNKNOWN
+        return _UNKNOWN_REASON
     work = _work_since(reader, parent, 0, child.position or "")
-    events = list(dropwhile(lambda event: not _starts(event, child), work))
+    events = list(dropwhile(lambda event: not _is_start_of(event, child), work))
     # Search the parent's retries up to the one that awaits `last`, or all of them if `last` has no parent.
     last_parent = last_successor(reader.find, parent.id) if last.parent is None else reader.load(last.parent)
     if not events or last_parent is None:
-        return _UNKNOWN
+        return _UNKNOWN_REASON
     started = events[0]
     return _reason_between(
-        reader, parent, last_parent, _Call(started.position or "", started.name or "", saved_at), events
+        reader, parent, last_parent, _ExecutedCall(started.position or "", started.name or "", saved_at), events
     )
 
 
-def _starts(event: Event, child: RunState) -> bool:
+def _is_start_of(event: Event, child: RunState) -> bool:
     """Return whether an event in a parent's journal is the start of this child run."""
     is_at_position = event.type == "child.started" and event.position == child.position
     return is_at_position and decode(event.value)["runId"] == child.id
@@ -173,7 +175,7 @@ def work_query(run_key: int, after_event: int, position: str) -> Need:
 # ------------------------------------------------------------- within one journal
 
 
-def _reason_in(events: Sequence[Event], call: _Call) -> str | None:
+def _reason_in(events: Sequence[Event], call: _ExecutedCall) -> str | None:
     """Return a reason why these events of one journal invalidate the checkpoint of `call`; None if there is none."""
     for event in events:
         for other in _executed_by(event, call):
@@ -189,7 +191,7 @@ def _reason_in(events: Sequence[Event], call: _Call) -> str | None:
     return None
 
 
-def _may_hide_cleanup(events: Iterable[Event], call: _Call) -> bool:
+def _may_hide_cleanup(events: Iterable[Event], call: _ExecutedCall) -> bool:
     """Return whether the code after a call was cut off, so that a cleanup step may have run without a record.
 
     A step leaves no record in its first moments. So this is the case if the worker died after the call had ended or a
@@ -197,7 +199,7 @@ def _may_hide_cleanup(events: Iterable[Event], call: _Call) -> bool:
     """
     has_outcome = has_cancel = is_graceful = False
     for event in events:
-        if event.type in SETTING_ASIDE:
+        if event.type in SET_ASIDE_EVENTS:
             has_outcome = False  # The next attempt makes the call again.
         has_outcome = has_outcome or _is_outcome_of(event, call)
         has_cancel = has_cancel or event.type == CANCEL
@@ -211,35 +213,37 @@ def _may_hide_cleanup(events: Iterable[Event], call: _Call) -> bool:
     return False
 
 
-def _is_outcome_of(event: Event, call: _Call) -> bool:
-    return event.type in COMPLETIONS and event.position == call.position
+def _is_outcome_of(event: Event, call: _ExecutedCall) -> bool:
+    return event.type in OUTCOME_EVENTS and event.position == call.position
 
 
-def _executed_by(event: Event, call: _Call) -> Iterator[_Call]:
+def _executed_by(event: Event, call: _ExecutedCall) -> Iterator[_ExecutedCall]:
     """Yield the steps and child runs that an event shows to have executed, and not merely been reused.
 
     `call` is the call with the checkpoint. A late result counts only if its step comes after `call` in the code.
     """
     # An outcome without a start time was reused.
-    is_reused = event.type in COMPLETIONS and event.started_at is None
+    is_reused = event.type in OUTCOME_EVENTS and event.started_at is None
     began_at = to_iso(event.started_at or event.at)
     if event.type == STEPS_RUNNING:
-        yield from (_Call(step["key"], step["name"], step["startedAt"]) for step in decode(event.value)["steps"])
-    elif event.type == LATE:
+        yield from (
+            _ExecutedCall(step["key"], step["name"], step["startedAt"]) for step in decode(event.value)["steps"]
+        )
+    elif event.type == LATE_RESULT:
         # A step that came before the call and timed out may end at any time. The field "key" has its position.
-        late = behind([decode(event.value)["key"]], [call.position])
-        yield from (_Call(position, event.name or "", began_at) for position in late)
+        late = downstream_of([decode(event.value)["key"]], [call.position])
+        yield from (_ExecutedCall(position, event.name or "", began_at) for position in late)
     elif (event.type.startswith("step.") or event.type == "child.started") and not is_reused:
-        yield _Call(event.position or "", event.name or "", began_at)
+        yield _ExecutedCall(event.position or "", event.name or "", began_at)
 
 
-def _follows(other: _Call, call: _Call) -> bool:
+def _follows(other: _ExecutedCall, call: _ExecutedCall) -> bool:
     """Return whether `other`, which was recorded after the checkpoint, came after `call` in the same flow.
 
     Another try of the call itself does not count, and neither does a call in a parallel branch.
     """
     is_same = (other.position, other.name) == (call.position, call.name)
-    if is_same or is_beside(other.position, call.position):
+    if is_same or are_concurrent(other.position, call.position):
         return False
     # Within one `ctx.host`, positions have no order, so the times decide.
     host = host_of(call.position)

@@ -15,11 +15,11 @@ from osprotocol.errors import CorruptDatabaseError
 
 POSTPONED = "step.postponed"
 """Follows the start event of a step that did not begin after all. Older workers ignore it, and ask a person."""
-BEGINNINGS = frozenset(
+START_EVENTS = frozenset(
     ("step.started", POSTPONED, "step.retrying", "sleep.started", "request.opened", "request.reused", "child.started")
 )
 """The events which say that an operation has begun and has no outcome yet."""
-COMPLETIONS = frozenset(
+OUTCOME_EVENTS = frozenset(
     ("step.completed", "step.failed", "sleep.completed", "request.completed", "child.completed", "value.recorded")
 )
 """The events that record the outcome of an operation, whether a success or a failure."""
@@ -37,31 +37,31 @@ NEAR_LIMIT = "run.near-limit"
 """Records that the journal is close to the limit on its length."""
 MISMATCHED = "run.mismatched"
 """Records that a version of the code did not match the journal."""
-LATE = "attempt.late-result"
+LATE_RESULT = "attempt.late-result"
 """Records how a step ended after the run had stopped waiting for it, for example after a timeout."""
 TIMER_SHIFTS = frozenset(("run.paused", "run.pause-settled", "run.resumed", DELAY_SKIPPED))
 """The events that move the deadlines of a run's timers."""
-THREADS = frozenset((saga_records.THREAD_ABANDONED, saga_records.THREAD_ENDED))
+THREAD_EVENTS = frozenset((saga_records.THREAD_ABANDONED, saga_records.THREAD_ENDED))
 """The events that track a thread which still executes an abandoned step."""
-ANSWERS = frozenset(("request.closed", "child.ended", "child.held"))
+ANSWER_EVENTS = frozenset(("request.closed", "child.ended", "child.held"))
 """The events that report on a request or child run from outside, before the code has received the outcome."""
-SETTING_ASIDE = frozenset(("run.retrying", "run.offered"))
+SET_ASIDE_EVENTS = frozenset(("run.retrying", "run.offered"))
 """The events with which a retry or fork takes records from their positions; see `set_aside_by`."""
 
-RENAME = "osprotocol rename"
+ACCEPTED_RENAME = "osprotocol rename"
 """The name of an accept that lets a renamed field take its default, anywhere in the run."""
-CRASH = "osprotocol crash"
+ACCEPTED_CRASH = "osprotocol crash"
 """The name of an accept that lets changed code continue after a crash."""
 SKIPPED_ANSWER = "osprotocol skipped answer"
 """The name of an accept that lets an agent's step continue without its answer."""
-STOPPED_TURN = "<stopped>."
+STOPPED_TURN_PREFIX = "<stopped>."
 """The prefix in the names of the steps that store what a cancelled agent has done. Such steps undo nothing."""
 
-KEY = "idempotencyKey"
+IDEMPOTENCY_KEY_FIELD = "idempotencyKey"
 """The field of a step's start or failure that has its idempotency key, unless the key derives from the position."""
 RECEIPT_MARK = "#"
 """Precedes the random part in the idempotency key of a transactional step."""
-RUN = "failedIn"
+FAILED_RUN_FIELD = "failedIn"
 """The field of an inherited failure that has the id of the run in which it happened. The error's text names that
 run."""
 

@@ -33,7 +33,7 @@ _PART_LENGTH = 11
 """The number of characters for each part in `Fingerprint.parts`."""
 _FLAG_LETTERS = "ouxip"
 """The stored letter of each field of `IdentityFlags`, in the order of the fields."""
-_CACHED = 256
+_CACHE_SIZE = 256
 """The size of the caches. Calls of one step mostly differ only in their arguments, so the rest is converted once."""
 
 
@@ -103,7 +103,7 @@ class Fingerprint(NamedTuple):
     start_key: str | None = None
 
 
-class Passing(NamedTuple):
+class PassedArgument(NamedTuple):
     """How one argument was passed.
 
     Attributes:
@@ -158,7 +158,7 @@ class CallDetails(NamedTuple):
             it had seen none.
     """
 
-    names: Mapping[str, Passing] | None = None
+    names: Mapping[str, PassedArgument] | None = None
     identical_calls: tuple[IdenticalCall, ...] = ()
     lost_race: bool = False
     generated_values: str = ""
@@ -179,7 +179,7 @@ def format_fingerprint(fingerprint: Fingerprint) -> str:
     return text
 
 
-@lru_cache(_CACHED)
+@lru_cache(_CACHE_SIZE)
 def format_origin(origin: tuple[str, str]) -> str:
     """Return the ``~`` part of the fingerprint of a step that is identified by its function alone.
 
@@ -189,7 +189,7 @@ def format_origin(origin: tuple[str, str]) -> str:
     return format_fingerprint(Fingerprint(identity=IdentityDigests(*origin)))
 
 
-@lru_cache(_CACHED)
+@lru_cache(_CACHE_SIZE)
 def _format_identity(identity: IdentityDigests) -> str:
     """Return the digests and flag letters joined by slashes, without the empty fields at the end."""
     *digests, flags, private = identity
@@ -214,15 +214,15 @@ def with_details(digest: str | None, details: CallDetails) -> str:
     return text
 
 
-def with_names(digest: str | None, names: Mapping[str, Passing] | None) -> str:
+def with_names(digest: str | None, names: Mapping[str, PassedArgument] | None) -> str:
     """Return the same text as `with_details`, for a call whose only details are the names of its arguments."""
     if names is None:
         return digest or ""
     return f"{digest or ''}@({' '.join(map(_format_name, names.items()))}"
 
 
-@lru_cache(_CACHED)
-def _format_name(argument: tuple[str, Passing]) -> str:
+@lru_cache(_CACHE_SIZE)
+def _format_name(argument: tuple[str, PassedArgument]) -> str:
     name, passing = argument
     if passing.digest:
         return f"{name}:{passing.digest}"
@@ -257,7 +257,7 @@ def parse_fingerprint(text: str, is_start: bool = False) -> Fingerprint:
     return Fingerprint(text[:ARGUMENTS_LENGTH], text[ARGUMENTS_LENGTH:], identity, rules, start_key)
 
 
-@lru_cache(_CACHED)
+@lru_cache(_CACHE_SIZE)
 def _parse_identity(text: str) -> IdentityDigests:
     digests = dict(zip(IdentityDigests._fields, text.split("/"), strict=False))
     letters = digests.pop("flags", "")
@@ -273,7 +273,7 @@ def unpack_parts(parts: str) -> dict[str, str]:
     return {parts[start : start + _PATH_LENGTH]: parts[start + _PATH_LENGTH : start + _PART_LENGTH] for start in starts}
 
 
-@lru_cache(_CACHED)
+@lru_cache(_CACHE_SIZE)
 def parse_details(text: str) -> CallDetails:
     """Return the fields of the text of a call's details.
 
@@ -296,11 +296,11 @@ def parse_details(text: str) -> CallDetails:
     return CallDetails(names, tuple(identical_calls), lost_race, generated_values)
 
 
-@lru_cache(_CACHED)
-def _parse_names(text: str) -> Mapping[str, Passing]:
+@lru_cache(_CACHE_SIZE)
+def _parse_names(text: str) -> Mapping[str, PassedArgument]:
     """Parse space-separated arguments: ``NAME`` by position, ``NAME=`` by keyword, or ``NAME:DIGEST``."""
     names = {}
     for argument in text.split():
         name, _, digest = argument.partition(":")
-        names[name.rstrip("=")] = Passing(name.endswith("="), digest)
+        names[name.rstrip("=")] = PassedArgument(name.endswith("="), digest)
     return names

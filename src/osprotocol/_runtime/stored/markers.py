@@ -8,7 +8,7 @@ In the classes below, "here" is the marker's position. A *stopped* branch is one
 it loses a race. *Hosted* code runs in a `ctx.host`.
 
 To add a marker, write its class, and add it to `Marker` and to `parse_marker` (or, without fields, to
-`_WITHOUT_FIELDS`). Record it with `Journal.mark`, and find it in `History.markers`.
+`_MARKERS_WITHOUT_FIELDS`). Record it with `Journal.mark`, and find it in `History.markers`.
 """
 
 from __future__ import annotations
@@ -140,7 +140,7 @@ class HostedJob:
 
 
 @dataclass(frozen=True)
-class Swap:
+class PositionSwap:
     """The hosted position here is swapped with the position `other`. Swaps apply in the order of their `number`."""
 
     number: int
@@ -166,7 +166,7 @@ class AdapterPath:
 
 
 @dataclass(frozen=True)
-class Verdict:
+class ToolVerdict:
     """The marker's value is the rule that a tool call got from `consent`, or any rule that release 0.3.0 applied.
 
     `digest` identifies the call, and `number` counts equal calls.
@@ -181,7 +181,7 @@ class Verdict:
 
 
 @dataclass(frozen=True)
-class ToolCall:
+class ToolCallRecord:
     """The marker's value is the record of an agent's tool call, or a piece of Claude's transcript.
 
     `digest` identifies the call, and `number` counts equal calls.
@@ -289,17 +289,17 @@ Marker: TypeAlias = (
     | DeclinedPatch
     | OldCode
     | HostedJob
-    | Swap
+    | PositionSwap
     | AdapterPath
-    | Verdict
-    | ToolCall
+    | ToolVerdict
+    | ToolCallRecord
     | DiscardedSaga
     | OfferedSaga
     | AbandonedSaga
     | UndoneCall
     | RepeatedCall
 )
-_WITHOUT_FIELDS: tuple[Marker, ...] = (
+_MARKERS_WITHOUT_FIELDS: tuple[Marker, ...] = (
     Cleanup(),
     FinishingStep(),
     ResolvedClauses(),
@@ -310,7 +310,7 @@ _WITHOUT_FIELDS: tuple[Marker, ...] = (
     AbandonedSaga(),
     UndoneCall(),
 )
-_BY_NAME = {marker.name: marker for marker in _WITHOUT_FIELDS}
+_MARKER_BY_NAME = {marker.name: marker for marker in _MARKERS_WITHOUT_FIELDS}
 
 
 def is_marker(name: str) -> bool:
@@ -324,7 +324,7 @@ def announces_checkpoints(type: str, name: str | None) -> bool:
 
 
 def is_tool_call(name: str) -> bool:
-    """Return whether a name is that of a `ToolCall` marker, even in a form that only a later release knows."""
+    """Return whether a name is that of a `ToolCallRecord` marker, even in a form that only a later release knows."""
     return name.startswith("osprotocol call")
 
 
@@ -342,15 +342,15 @@ def parse_marker(name: str) -> Marker | None:
         case ["job", *words] if identical_calls := parse_details(" ".join(words)).identical_calls:
             return HostedJob(identical_calls[0])
         case ["swap", number, other] if number.isdecimal():
-            return Swap(int(number), other)
+            return PositionSwap(int(number), other)
         case ["agents", digest]:
             return AdapterPath(digest)
         case ["verdict", digest, number] if number.isdecimal():
-            return Verdict(digest, int(number))
+            return ToolVerdict(digest, int(number))
         case ["call", digest]:
-            return ToolCall(digest)
+            return ToolCallRecord(digest)
         case ["call", digest, number] if number.isdecimal():
-            return ToolCall(digest, int(number))
+            return ToolCallRecord(digest, int(number))
         case ["discarded", branch] if branch.isdecimal():
             return DiscardedSaga(int(branch))
         case ["offered", branch] if branch.isdecimal():
@@ -358,4 +358,4 @@ def parse_marker(name: str) -> Marker | None:
         case ["repeats", earlier]:
             return RepeatedCall(earlier)
         case _:
-            return _BY_NAME.get(name)
+            return _MARKER_BY_NAME.get(name)

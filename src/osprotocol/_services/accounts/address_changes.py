@@ -6,7 +6,7 @@ import logging
 
 from osprotocol._lifecycle.eligibility import identity, name_key
 from osprotocol._services.accounts.stored_addresses import addresses_of
-from osprotocol._store.directory import FORMER_ADDRESS, OTHER_ADDRESSES, other_addresses
+from osprotocol._store.directory import FORMER_ADDRESS_PREFIX, OTHER_ADDRESSES_PREFIX, other_addresses
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
 from osprotocol.protocol.http import UserInfo
@@ -43,16 +43,18 @@ def retire_address(transaction: Transaction, user: UserInfo, new: str, *, keeps_
     owner = identity(user.name)
     if user.account is not None and user.account != new:
         _remember(transaction, user, user.account)
-        transaction.execute("put_setting", FORMER_ADDRESS + name_key(user.account), owner)
+        transaction.execute("put_setting", FORMER_ADDRESS_PREFIX + name_key(user.account), owner)
         if "@" in new and "@" in user.account and (stored := addresses_of(transaction.rows, owner)):
             moved = [one | {"to": new} if identity(one["to"]) == user.account else one for one in stored]
             transaction.execute("put_reach", owner, encode(moved))
     for address in () if keeps_rights else other_addresses(transaction.rows, user):
-        transaction.execute("move_setting", FORMER_ADDRESS + address, owner, "")
+        transaction.execute("move_setting", FORMER_ADDRESS_PREFIX + address, owner, "")
 
 
 def _remember(transaction: Transaction, user: UserInfo, address: str) -> bool:
     known = other_addresses(transaction.rows, user)
     if is_new := name_key(address) not in known:
-        transaction.execute("put_setting", OTHER_ADDRESSES + identity(user.name), encode([*known, name_key(address)]))
+        transaction.execute(
+            "put_setting", OTHER_ADDRESSES_PREFIX + identity(user.name), encode([*known, name_key(address)])
+        )
     return is_new

@@ -9,9 +9,9 @@ from typing import NamedTuple, TypeVar
 from osprotocol._lifecycle.eligibility import DenialReason, VoterSlot
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._store.database import Database
-from osprotocol._store.directory import needs_of, voter_slot_in, why_unable
+from osprotocol._store.directory import eligibility_queries, voter_slot_in, why_cannot_answer
 from osprotocol._store.interface import Reader
-from osprotocol._store.quorum import Problem, Roster
+from osprotocol._store.quorum import ApproverProblem, Roster
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.http import UserInfo, WaitingRequest
 from osprotocol.protocol.request import Request
@@ -27,7 +27,7 @@ class Obstacles(NamedTuple):
         unable: the named approvers who cannot answer, each with the reason.
     """
 
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[ApproverProblem, ...] = ()
     unable: tuple[tuple[str, str], ...] = ()
 
 
@@ -45,7 +45,7 @@ class OpenRequests:
 
         def read(reader: Reader) -> VoterSlot | DenialReason | None:
             now = self._database.clock.now()
-            reader.fetch([("request_by_id", (request_id,)), *needs_of(person, now)])
+            reader.fetch([("request_by_id", (request_id,)), *eligibility_queries(person, now)])
             return voter_slot_in(reader.query, request_id, person, now, strict=strict)
 
         return await self._database.read_small(read)
@@ -57,19 +57,19 @@ class OpenRequests:
 
         def read(reader: Reader) -> Obstacles:
             roster = Roster(reader.query, now := self._database.clock.now(), strict=strict)
-            people = (need for name in request.approvers for need in needs_of(name, now))
+            people = (need for name in request.approvers for need in eligibility_queries(name, now))
             reader.fetch([("request_by_id", (request.id,)), ("any_user", ('%"approver"%',)), *people])
             for state in map(RequestState._make, reader.query("request_by_id", request.id)):
-                unable = roster.unable(state, request.workflow)
+                unable = roster.unable_approvers(state, request.workflow)
                 return Obstacles(tuple(roster.problems(state, request.workflow)), tuple(unable.items()))
             return Obstacles()
 
         return await self._database.read(read)
 
-    async def problems(self) -> list[tuple[str, Problem]]:
+    async def problems(self) -> list[tuple[str, ApproverProblem]]:
         """Return the problems of all open requests, each with its request id, oldest first."""
 
-        def problems(roster: Roster, request: RequestState, workflow: str) -> list[tuple[str, Problem]]:
+        def problems(roster: Roster, request: RequestState, workflow: str) -> list[tuple[str, ApproverProblem]]:
             return [(request.id, one) for one in roster.problems(request, workflow)]
 
         return await self._collect(problems)
@@ -89,7 +89,7 @@ class OpenRequests:
         """Return a user with `stranded` set: the requests waiting for them that neither they nor others can decide."""
 
         def stranded(roster: Roster, request: RequestState, workflow: str) -> list[WaitingRequest]:
-            if why_unable(user, workflow) is None or not _waits_for(roster, request, workflow, user.name):
+            if why_cannot_answer(user, workflow) is None or not _waits_for(roster, request, workflow, user.name):
                 return []
             shortage = roster.shortage(request, workflow)
             return [WaitingRequest(request_id=request.id, workflow=workflow, problem=shortage.text)] if shortage else []

@@ -15,7 +15,7 @@ from osprotocol._lifecycle.eligibility import identity
 from osprotocol._services.accounts.credentials import hash_of
 from osprotocol._services.accounts.stored_addresses import addresses_by_owner, addresses_of, is_person
 from osprotocol._store.database import Database
-from osprotocol._store.directory import Query, find
+from osprotocol._store.directory import Query, find_user
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
@@ -46,7 +46,7 @@ class SlackAccounts:
             owners = owners_of_member(reader.query, member)
             if len(owners) != 1:
                 return None
-            _, user = find(reader.query, owners[0])
+            _, user = find_user(reader.query, owners[0])
             return None if user.disabled else user
 
         return await self._database.read_small(read)
@@ -66,7 +66,7 @@ class SlackAccounts:
         code = self._secret_ids.secret()
 
         def add(transaction: Transaction) -> None:
-            key, _ = find(transaction.rows, name)
+            key, _ = find_user(transaction.rows, name)
             expires_at = transaction.now + _CODE_LIFETIME_US
             transaction.execute("forget_links", transaction.now)
             transaction.execute("add_link", hash_of(code), key, expires_at, _CODE_SCOPE + member)
@@ -125,7 +125,7 @@ def set_confirmed(transaction: Transaction, name: str, members: Collection[str],
         if one["channel"] == SLACK and one["to"] in members:
             one[CONFIRMED] = True
     transaction.execute("put_reach", identity(name), encode(addresses))
-    key, user = find(transaction.rows, name)
+    key, user = find_user(transaction.rows, name)
     for member in sorted({*before} ^ {*members}):
         action = "slack.confirm" if member in members else "slack.end"
         transaction.audit(action, acting.get(), None, {"user": user.name, "member": member}, by=by)
@@ -137,5 +137,5 @@ def _is_valid_code(fetch: Query, name: str, member: str, code: str, now: int) ->
     # The account must already be an address of the user, so that nobody can be tricked into confirming another one.
     if not SLACK_ID.fullmatch(member) or owners_of_member(fetch, member) != [identity(name)]:
         return False
-    key, user = find(fetch, name)
+    key, user = find_user(fetch, name)
     return not user.disabled and fetch("find_link", hash_of(code), _CODE_SCOPE + member, now) == [(key,)]

@@ -11,7 +11,7 @@ from osprotocol._lifecycle.votes import identity
 from osprotocol._services.accounts.address_changes import follow_provider
 from osprotocol._services.accounts.users import check_groups, check_user_name, load_user
 from osprotocol._store.database import Database
-from osprotocol._store.directory import find
+from osprotocol._store.directory import find_user
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
 from osprotocol.engine import Acting
@@ -140,7 +140,7 @@ def _add(transaction: Transaction, account: Account, roles: Mapping[str, bool], 
     if not granted:
         raise _no_role(account)
     transaction.execute("add_user", name, user_identity, encode(granted), encode(groups), None, transaction.now)
-    key, _ = find(transaction.rows, name)
+    key, _ = find_user(transaction.rows, name)
     transaction.execute("connect_user", key, user_identity, account.issuer, account.subject)
     detail = {"user": name, "roles": granted, "groups": groups, "issuer": account.issuer}
     transaction.audit("user.add", Acting(name, via), None, detail)

@@ -14,7 +14,7 @@ from osprotocol._lifecycle.votes import identity
 from osprotocol._services.accounts.credentials import LastUseThrottle, hash_of
 from osprotocol._services.accounts.users import RIGHTS_VERSION, check_roles
 from osprotocol._store.database import Database
-from osprotocol._store.directory import find
+from osprotocol._store.directory import find_user
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import acting
@@ -96,7 +96,7 @@ class Tokens:
             raise InvalidOptionError("label", f"must be at most {limits.LABEL_VALUE_CHARACTERS} visible characters")
 
         def add(transaction: Transaction) -> TokenInfo:
-            key, owner = find(transaction.rows, user)
+            key, owner = find_user(transaction.rows, user)
             granted = owner.roles if requested_roles is None else requested_roles
             if missing := [role for role in granted if role not in owner.roles]:
                 raise InvalidOptionError("roles", f"{owner.name} does not have the role {' or '.join(missing)}")

@@ -14,7 +14,7 @@ from osprotocol._lifecycle.votes import check_not_group, check_person, identity
 from osprotocol._services.accounts.address_changes import retire_address
 from osprotocol._services.accounts.slack import set_confirmed
 from osprotocol._store.database import Database
-from osprotocol._store.directory import Query, check_can_answer, find, user_of_row
+from osprotocol._store.directory import Query, check_can_answer, find_user, user_of_row
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
 from osprotocol.engine import acting
@@ -74,7 +74,7 @@ class Users:
                 raise UserExistsError(user_of_row(rows[0]).name)
             values = (name, user_identity, encode(new_roles), encode(new_groups), password_hash, transaction.now)
             transaction.execute("add_user", *values)
-            key, _ = find(transaction.rows, name)
+            key, _ = find_user(transaction.rows, name)
             if account:
                 _reserve_account(transaction, key, account)
             if scope is not None:
@@ -134,7 +134,7 @@ class Users:
             raise InvalidOptionError("workflows", "name some workflows or allow all of them, not both")
 
         def change(transaction: Transaction) -> UserInfo:
-            key, user = find(transaction.rows, name)
+            key, user = find_user(transaction.rows, name)
             detail: dict[str, Any] = {"user": user.name}
             if new_roles is not None:
                 transaction.execute("set_roles", key, encode(new_roles))
@@ -183,12 +183,12 @@ class Users:
         ends_at = None if until is None else from_datetime(until)
 
         def change(transaction: Transaction) -> UserInfo:
-            key, user = find(transaction.rows, name)
+            key, user = find_user(transaction.rows, name)
             if ends_at is None:
                 transaction.execute("set_away", key, None, None)
                 transaction.audit("user.back", acting.get(), None, {"user": user.name}, by=by)
                 return load_user(transaction, key)
-            _, other = find(transaction.rows, deputy or "")
+            _, other = find_user(transaction.rows, deputy or "")
             if ends_at <= transaction.now:
                 raise InvalidOptionError("until", "must be in the future")
             if other.name == user.name:
@@ -223,7 +223,7 @@ def require_enabled(transaction: Transaction, name: str) -> int:
         UserNotFoundError: there is no such user.
         InvalidOptionError: the user is disabled.
     """
-    key, user = find(transaction.rows, name)
+    key, user = find_user(transaction.rows, name)
     if user.disabled:
         raise InvalidOptionError("user", f"{user.name} is disabled")
     return key

@@ -22,7 +22,7 @@ from osprotocol._services.incidents.incident import LASTING, Incident, Kind, Sev
 from osprotocol._services.incidents.silences import Silence
 from osprotocol._services.incidents.survey import Survey
 from osprotocol._services.notifications.recipients import PUSH
-from osprotocol._store.tallies import Counted, Tally, merged
+from osprotocol._store.tallies import Tally, TallyKind, merge_tallies
 from osprotocol._text.format import count, duration, listed
 from osprotocol._text.status import (
     WHEN_LIMIT_ALLOWS,
@@ -44,7 +44,7 @@ _MAX_DELIVERY_LAG: Final = timedelta(minutes=1)
 _HANG_FACTOR: Final = 3
 _HANG_WITHOUT_HISTORY: Final = timedelta(hours=1)
 _NAMED: Final = 5
-_COUNTED: Final[dict[Counted, tuple[str, str, int | None]]] = {
+_COUNTED: Final[dict[TallyKind, tuple[str, str, int | None]]] = {
     "failed": ("{runs} of {name} failed", "see 'osp failures'", 1),
     "expired": ("{runs} of {name} expired", "add workers, or raise its limit or expires=", 3),
     "timed-out": ("{runs} of {name} timed out", "find the slow step, or raise the timeout", 3),
@@ -307,7 +307,7 @@ def _of_schedules(survey: Survey) -> Iterator[Incident]:
 
 def _counted(survey: Survey) -> Iterator[Incident]:
     stored = {(one.kind, one.subject): one.times for one in survey.losses}
-    for one in merged([*survey.losses, *(one for one in survey.tallies if one.kind in _COUNTED)]):
+    for one in merge_tallies([*survey.losses, *(one for one in survey.tallies if one.kind in _COUNTED)]):
         (summary, remedy, enough), workflow = _COUNTED[one.kind], survey.workflow_of(one)
         nouns = {"runs": "run", "cleanups": "cleanup", "callbacks": "callback", "deliveries": "delivery"}
         words = {plural: count(one.times, noun, plural) for plural, noun in nouns.items()}

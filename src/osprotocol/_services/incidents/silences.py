@@ -54,7 +54,7 @@ def read_silences(reader: Reader, now: int, workers: Collection[str]) -> list[Si
         if worker in workers
     ]
     names = sorted({run.workflow for run, steps in silent if set(steps) - {run.workflow}})  # a task is its only step
-    longest = dict(zip(names, reader.map(partial(_longest_steps, reader), names), strict=True))
+    longest = dict(zip(names, reader.read_all(partial(_longest_steps, reader), names), strict=True))
     of_runs, found = cache(partial(_usual_run_us, reader)), []
     for run, steps in silent:
         usual = {step: longest.get(run.workflow, {}).get(step, of_runs(run.workflow)) for step in steps}

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
-from osprotocol._engine.runs.deadlocks import Holder, all_cycles
-from osprotocol._engine.views.queues import first_needs, read_queues
+from osprotocol._engine.runs.deadlocks import SlotHolder, all_cycles
+from osprotocol._engine.views.queues import initial_queries, read_queues
 from osprotocol._engine.views.schedules import all_schedules
 from osprotocol._engine.views.workers import worker_info
 from osprotocol._foundation import limits
@@ -25,7 +25,7 @@ from osprotocol._store import tallies
 from osprotocol._store.database import Database
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
-from osprotocol._store.quorum import Problem, Roster
+from osprotocol._store.quorum import ApproverProblem, Roster
 from osprotocol._store.tallies import KIND_BY_CANCELLER, QUIET_US, Tally
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.errors import CorruptDatabaseError
@@ -51,7 +51,7 @@ class Shortage(NamedTuple):
     workflow: str
     requests: int
     since: int
-    problem: Problem
+    problem: ApproverProblem
 
 
 class Undelivered(NamedTuple):
@@ -81,7 +81,7 @@ class Survey:
     workers: Sequence[WorkerInfo] | None = None
     served_queues: Collection[str] = ()
     schedules: Sequence[ScheduleInfo] = ()
-    deadlocks: Sequence[tuple[Holder, ...]] = ()
+    deadlocks: Sequence[tuple[SlotHolder, ...]] = ()
     jams: Sequence[tuple[RunState, str]] = ()
     silences: Sequence[Silence] = ()
     shortages: Sequence[Shortage] = ()
@@ -144,7 +144,12 @@ def read_survey(
     of_workers, of_requests = ("all_workers", (limits.PAGE_SIZE,)), ("alike_requests", (groups,))
     needs = of_workers, of_requests, ("silent_runs", (now - SILENT_US,)), ("find_setting", (tallies.SETTING,))
     reader.fetch(
-        [*first_needs(now, workflows), *needs, ("any_user", ('%"approver"%',)), *((one, ()) for one in _SMALL_TABLES)]
+        [
+            *initial_queries(now, workflows),
+            *needs,
+            ("any_user", ('%"approver"%',)),
+            *((one, ()) for one in _SMALL_TABLES),
+        ]
     )
     peers = [one for one in map(Peer._make, rows("living_workers")) if is_alive(one.key)]
     workers = [one for row in rows(*of_workers) if (one := worker_info(row, now, is_alive)).status == "alive"]
@@ -155,10 +160,12 @@ def read_survey(
         "queues": lambda: read_queues(reader, now, is_alive, workflows),
         "schedules": lambda: all_schedules(reader, now),
         "deadlocks": lambda: all_cycles(reader),
-        "jams": lambda: [(run, jammed[run.id]) for run in reader.map(reader.find, list(jammed)) if run is not None],
+        "jams": lambda: [
+            (run, jammed[run.id]) for run in reader.read_all(reader.find, list(jammed)) if run is not None
+        ],
         "silences": lambda: [one for one in read_silences(reader, now, responsive) if one.run_id not in jammed],
         "shortages": lambda: [
-            *filter(None, reader.map(lambda row: _shortage(reader, roster, *row), rows(*of_requests)))
+            *filter(None, reader.read_all(lambda row: _shortage(reader, roster, *row), rows(*of_requests)))
         ],
         "losses": lambda: list(_losses(reader, now)),
         "webhooks": lambda: all_info(reader),
@@ -170,7 +177,7 @@ def read_survey(
         served_queues={queue for one in workers for queue in one.queues},
         tallies=tallies.read_tallies(reader.query, now),
         receivers={one.name: one.workflow for one in map(Receiver._make, rows("all_receivers"))},
-        **dict(zip(parts, reader.map(lambda read: read(), list(parts.values())), strict=True)),
+        **dict(zip(parts, reader.read_all(lambda read: read(), list(parts.values())), strict=True)),
     )
 
 

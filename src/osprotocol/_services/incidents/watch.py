@@ -46,7 +46,7 @@ class IncidentWatch:
             workflows, is_admin = (None, False) if user is None else (user.workflows, "admin" in user.roles)
             found[one.id] = find_incidents(survey, workflows, is_admin=is_admin)
         addresses = list(found)
-        stored = await database.read(lambda one: one.map(partial(episodes.read_episodes, one.query), addresses))
+        stored = await database.read(lambda one: one.read_all(partial(episodes.read_episodes, one.query), addresses))
         for address, known in zip(addresses, stored, strict=True):
             change = partial(episodes.observed, incidents=found[address], now=now)
             if change(known) != known:

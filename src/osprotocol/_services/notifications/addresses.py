@@ -23,7 +23,7 @@ from osprotocol._services.notifications.recipients import (
     read_channels,
 )
 from osprotocol._store.database import Database
-from osprotocol._store.directory import Query, find
+from osprotocol._store.directory import Query, find_user
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 from osprotocol._text.status import now_asked
@@ -192,7 +192,7 @@ def _resolve_owner(fetch: Query, owner: str) -> tuple[str, str]:
         if group == GROUP or not group.isprintable() or len(group) > limits.NAME_CHARACTERS:
             raise InvalidNameError("group name", owner[:40], "it is empty, too long or has invisible characters")
         return group, group
-    _, user = find(fetch, owner)
+    _, user = find_user(fetch, owner)
     return user.name, identity(user.name)
 
 

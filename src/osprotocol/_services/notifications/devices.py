@@ -9,7 +9,7 @@ from osprotocol._lifecycle.eligibility import identity
 from osprotocol._services.accounts.credentials import hash_of
 from osprotocol._services.webhooks.endpoints import check_url
 from osprotocol._store.database import Database
-from osprotocol._store.directory import find
+from osprotocol._store.directory import find_user
 from osprotocol._store.transaction import Transaction
 from osprotocol.engine import acting
 from osprotocol.errors import InvalidOptionError
@@ -63,7 +63,7 @@ class Devices:
         id = hash_of(endpoint)[:_ID_CHARACTERS]
 
         def add(transaction: Transaction) -> None:
-            _, found = find(transaction.rows, user)
+            _, found = find_user(transaction.rows, user)
             owner = identity(found.name)
             others = [one for one in map(Device._make, transaction.rows("devices_of", owner)) if one.id != id]
             if len(others) >= limits.DEVICES_PER_PERSON:

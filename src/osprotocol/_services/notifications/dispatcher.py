@@ -161,7 +161,7 @@ class NotificationDispatcher(BackgroundService):
                     new.append(Notification(request.run, request.key, one.id, request.revision, due_at))
         closed = sorted({row.run for row in stored if row.revision and row.request not in open_keys})
         due_at_by_address = {} if closed else dict(reader.rows("next_notifications"))
-        news = reader.map(partial(self._watch.news_for, reader), recipients.problem_destinations)
+        news = reader.read_all(partial(self._watch.news_for, reader), recipients.problem_destinations)
         with_incidents = {one.id for one in compress(recipients.problem_destinations, news)}
         due_at_by_address |= dict.fromkeys(with_incidents, now)
         due, due_at = self._find_due(reader, recipients.all_destinations(), due_at_by_address, with_incidents, now)
@@ -286,8 +286,8 @@ class NotificationDispatcher(BackgroundService):
 
 
 def _add(notifications: list[Notification], transaction: Transaction) -> None:
-    transaction.change_many("add_notification", notifications)
+    transaction.execute_many("add_notification", notifications)
 
 
 def _delete_closed(runs: list[int], transaction: Transaction) -> None:
-    transaction.change_many("forget_notifications", [(run,) for run in runs])
+    transaction.execute_many("forget_notifications", [(run,) for run in runs])

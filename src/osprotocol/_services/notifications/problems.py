@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
-from osprotocol._lifecycle.snapshot import reason_in
+from osprotocol._lifecycle.snapshot import failure_reason_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._services.notifications.recipients import Destination, Recipients
 from osprotocol._store.interface import Reader
@@ -45,7 +45,7 @@ class IncidentSource(Protocol):
 
 def failure_of(run: RunState | None, run_id: str, name: str) -> Problem:
     """Return the problem of a failed run. `name` is how the message refers to it."""
-    reason = None if run is None else reason_in(run.id, run.workflow, run.error)
+    reason = None if run is None else failure_reason_of(run.id, run.workflow, run.error)
     return Problem(f"Run {name} failed", "" if reason is None else f"{reason.type}: {reason.message}", f"runs/{run_id}")
 
 
@@ -56,4 +56,4 @@ def episodes_setting(address: str) -> str:
 
 def forget(transaction: Transaction, address: str) -> None:
     """Delete what is recorded for a destination, also by releases up to 0.3.0."""
-    transaction.change_many("forget_setting", [(episodes_setting(address),), (f"problems {address}",)])
+    transaction.execute_many("forget_setting", [(episodes_setting(address),), (f"problems {address}",)])

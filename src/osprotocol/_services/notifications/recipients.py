@@ -22,7 +22,7 @@ from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._services.accounts.stored_addresses import EVERYBODY, StoredAddress, addresses_by_owner, is_person
 from osprotocol._services.settings import read_setting
-from osprotocol._store.directory import Query, eligibility_of, user_called, user_of_row
+from osprotocol._store.directory import Query, eligibility_of, resolve_user, user_of_row
 from osprotocol._store.interface import Reader
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import decode_or, encode
@@ -132,7 +132,7 @@ class Recipients:
         if owner in self._user_by_owner or owner in self._members_by_group or owner in self._addresses_by_owner:
             return owner
         if (alias := name_key(name)) not in self._owner_by_alias:
-            user = user_called(self._fetch, name)
+            user = resolve_user(self._fetch, name)
             self._owner_by_alias[alias] = alias if user is None else identity(user.name)
         return self._owner_by_alias[alias]
 

@@ -236,7 +236,7 @@ def _check_events(patterns: Sequence[str]) -> tuple[str, ...]:
 
 def all_info(reader: Reader) -> list[WebhookInfo]:
     """Return every webhook with the state of its deliveries."""
-    return reader.map(lambda row: _info(reader, Webhook._make(row)), reader.rows("all_webhooks"))
+    return reader.read_all(lambda row: _info(reader, Webhook._make(row)), reader.rows("all_webhooks"))
 
 
 def _info(reader: Reader, webhook: Webhook) -> WebhookInfo:

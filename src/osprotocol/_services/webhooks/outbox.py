@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from osprotocol._foundation.clock import US_PER_S
 from osprotocol._services.background import SendResult, backoff_us
 from osprotocol._services.journal_cursor import Batch, end_of_journal
-from osprotocol._store.consumers import RETENTION_US, Webhook
+from osprotocol._store.consumers import WEBHOOK_RETENTION_US, Webhook
 from osprotocol._store.directory import Query
 from osprotocol._store.transaction import Transaction
 
@@ -94,7 +94,10 @@ def _claim(transaction: Transaction, webhook: Webhook) -> list[Delivery]:
     limit = 1 if webhook.failures >= _OUTAGE_FAILURES else BATCH_SIZE
     due = list(map(Delivery._make, transaction.rows("due_deliveries", webhook.name, now, limit)))
     claims = [(webhook.name, one.run, one.event, one.tries, now + CLAIM_US) for one in due]
-    return [one._replace(tries=one.tries + 1) for one in compress(due, transaction.try_each("claim_delivery", claims))]
+    return [
+        one._replace(tries=one.tries + 1)
+        for one in compress(due, transaction.try_execute_many("claim_delivery", claims))
+    ]
 
 
 def _record_results(transaction: Transaction, webhook: Webhook, results: Results, random: Callable[[], float]) -> None:
@@ -129,7 +132,7 @@ def _record_results(transaction: Transaction, webhook: Webhook, results: Results
             next_at = max(next_at, now + result.wait_us)
     if (failures, failing_since, next_at) != (webhook.failures, webhook.failing_since, webhook.next_at):
         transaction.execute("note_failures", name, failures, failing_since, next_at)
-        transaction.execute("forget_deliveries", name, now - RETENTION_US)
+        transaction.execute("forget_deliveries", name, now - WEBHOOK_RETENTION_US)
 
 
 def _is_exhausted(failures: int, failing_us: int) -> bool:

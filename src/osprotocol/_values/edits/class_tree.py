@@ -21,8 +21,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from osprotocol._values.schemas.reader import OTHER_NAMES, Schema, child_branches, schemas_at
-from osprotocol._values.serialization.provenance import ITEMS, KEYS, ORDER, Layout
+from osprotocol._values.schemas.reader import OTHER_NAMES, Schema, branches_at, child_branches
+from osprotocol._values.serialization.provenance import ITEMS_LABEL, KEYS_LABEL, ORDER_LABEL, Layout
 
 
 @dataclass(slots=True)
@@ -66,35 +66,35 @@ def keys_of(data: Any) -> Iterable[Any]:
 def to_tree(data: Any, layout: Mapping[str, Any], schema: Schema) -> ClassTree:
     """Return the tree of classes that a layout assigns to JSON data. The schema supplies the aliases of fields."""
     tree = ClassTree()
-    _fill([_Cell(data, tree, schemas_at(schema))], layout, schema)
+    _fill_trees([_Cell(data, tree, branches_at(schema))], layout, schema)
     return tree
 
 
-def _fill(column: list[_Cell], layout: Mapping[str, Any], root: Schema) -> None:
+def _fill_trees(column: list[_Cell], layout: Mapping[str, Any], root: Schema) -> None:
     """Fill in the trees of a column and, recursively, those of the columns of its parts.
 
     The values must be visited in the same order as in `Members.tag`, which applies a layout when a value is loaded.
     `root` is the schema of the whole value.
     """
     labels = list(layout)
-    order = layout.get(ORDER, [0] * len(column))
+    order = layout.get(ORDER_LABEL, [0] * len(column))
     if not layout or len(order) != len(column):
         return  # there are no records, or a user's serializer has changed the shape of the JSON
     child_columns = defaultdict[tuple[str, str], list[_Cell]](list)
     for cell, label_index in zip(column, order, strict=True):
         # The index -1 selects ORDER, which is the last key, so such a value is skipped.
         label = labels[label_index]
-        if label == ITEMS:
-            child_columns[label, ""] += [_part(cell, key, root) for key in keys_of(cell.data)]
-        elif label != ORDER and isinstance(cell.data, dict):
-            cell.tree.name = "" if label == KEYS else label
+        if label == ITEMS_LABEL:
+            child_columns[label, ""] += [_child_cell(cell, key, root) for key in keys_of(cell.data)]
+        elif label != ORDER_LABEL and isinstance(cell.data, dict):
+            cell.tree.name = "" if label == KEYS_LABEL else label
             for name in layout[label]:
-                child_columns[label, name].append(_part(cell, _key_of_field(cell, name), root))
+                child_columns[label, name].append(_child_cell(cell, _key_of_field(cell, name), root))
     for (label, name), child_column in child_columns.items():
-        _fill(child_column, layout[label] if label == ITEMS else layout[label][name], root)
+        _fill_trees(child_column, layout[label] if label == ITEMS_LABEL else layout[label][name], root)
 
 
-def _part(cell: _Cell, key: Any, root: Schema) -> _Cell:
+def _child_cell(cell: _Cell, key: Any, root: Schema) -> _Cell:
     """Return the cell for a field or item of a cell, and add its tree to the parent's tree."""
     data = cell.data.get(key) if isinstance(cell.data, dict) else cell.data[key]
     return _Cell(data, cell.tree.parts.setdefault(key, ClassTree()), child_branches(cell.schemas, key, root))
@@ -120,17 +120,17 @@ def spellings_of(key: str, schemas: list[Schema]) -> list[str]:
 
 def to_layout(column: list[tuple[Any, ClassTree]]) -> Layout:
     """Return the layout of a column, given as pairs of JSON data and its tree. It is empty if there are no records."""
-    labels = [tree.name or ITEMS for _, tree in column]
+    labels = [tree.name or ITEMS_LABEL for _, tree in column]
     layout: Layout = {}
     for label in sorted(set(labels)):
         group = [cell for cell, cell_label in zip(column, labels, strict=True) if cell_label == label]
-        if label != ITEMS:
+        if label != ITEMS_LABEL:
             layout[label] = _layout_of_fields(group)
         elif item_layout := to_layout([(data[key], tree.at(key)) for data, tree in group for key in keys_of(data)]):
-            layout[ITEMS] = item_layout
+            layout[ITEMS_LABEL] = item_layout
     if layout and len(set(labels)) > 1:
         position_by_label = {label: position for position, label in enumerate(layout)}
-        layout[ORDER] = [position_by_label.get(label, -1) for label in labels]
+        layout[ORDER_LABEL] = [position_by_label.get(label, -1) for label in labels]
     return layout
 
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from osprotocol._values.edits.unchanged_parts import paired_items
 from osprotocol._values.identity.content import canonical
-from osprotocol._values.schemas.reader import COMPUTED, schemas_at
+from osprotocol._values.schemas.reader import COMPUTED, branches_at
 
 PENDING: Final = "(computed after approval)"
 """The text that approvers see in place of a computed field whose object was edited."""
@@ -20,7 +20,7 @@ PENDING: Final = "(computed after approval)"
 Path = tuple[str | int, ...]
 
 
-def without_stale(edited: Any, original: Any, schema: Mapping[str, Any]) -> Any:
+def without_stale_computed_fields(edited: Any, original: Any, schema: Mapping[str, Any]) -> Any:
     """Return edited JSON data in which no computed field is stale.
 
     A computed field gets its original value if nothing else in its object has changed, and `PENDING` otherwise.
@@ -33,7 +33,7 @@ def without_stale(edited: Any, original: Any, schema: Mapping[str, Any]) -> Any:
     """
 
     def computed_at(path: Path) -> set[str]:
-        branches = schemas_at(schema, path)
+        branches = branches_at(schema, path)
         listed = [name for branch in branches if isinstance(names := branch.get(COMPUTED), list) for name in names]
         declared = {
             name for branch in branches if isinstance(fields := branch.get("properties"), dict) for name in fields

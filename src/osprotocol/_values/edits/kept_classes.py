@@ -19,7 +19,7 @@ from typing import Any, TypeAlias
 from osprotocol._values.edits.class_tree import ClassTree, spellings_of, to_layout, to_tree
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import decode
-from osprotocol._values.schemas.reader import Schema, child_branches, schemas_at
+from osprotocol._values.schemas.reader import Schema, branches_at, child_branches
 from osprotocol._values.serialization.provenance import Provenance, provenance_of
 from osprotocol._values.type_metadata import metadata_for, notes_in
 
@@ -65,8 +65,8 @@ def with_classes_of(before: str, after: str, schema: Schema, fits: Fits) -> str:
     try:
         tree = to_tree(new, new_provenance.layout, schema)
         initial_layout = to_layout([(new, tree)])
-        _Edit(schema, old_provenance, fits).carry(
-            old, new, to_tree(old, old_provenance.layout, schema), tree, schemas_at(schema)
+        _ClassMatcher(schema, old_provenance, fits).copy_classes(
+            old, new, to_tree(old, old_provenance.layout, schema), tree, branches_at(schema)
         )
         bases = {**old_provenance.bases_by_class, **new_provenance.bases_by_class}
         notes = notes_in(after)
@@ -81,20 +81,20 @@ def with_classes_of(before: str, after: str, schema: Schema, fits: Fits) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _Edit:
+class _ClassMatcher:
     """Decides which classes survive one edit.
 
     Attributes:
         root: the JSON Schema of the whole value.
-        earlier: the provenance of the previous version.
+        old_provenance: the provenance of the previous version.
         fits: validates data against a subschema.
     """
 
     root: Schema
-    earlier: Provenance
+    old_provenance: Provenance
     fits: Fits
 
-    def carry(self, old: Any, new: Any, old_tree: ClassTree, new_tree: ClassTree, schemas: list[Schema]) -> None:
+    def copy_classes(self, old: Any, new: Any, old_tree: ClassTree, new_tree: ClassTree, schemas: list[Schema]) -> None:
         """Copy the classes that still apply from `old_tree` to `new_tree`, recursively.
 
         `old` and `new` are the same part of the value before and after the edit, and `schemas` are the subschemas that
@@ -113,7 +113,7 @@ class _Edit:
             }
         for key, old_key in old_key_by_new_key.items():
             child_tree = new_tree.parts.setdefault(key, ClassTree())
-            self.carry(
+            self.copy_classes(
                 old[old_key], new[key], old_tree.at(old_key), child_tree, child_branches(schemas, key, self.root)
             )
 
@@ -127,23 +127,25 @@ class _Edit:
             return True
         members = [schema for schema in schemas if "properties" in schema]
         # If the schema has the class under another name, it may be any member that the old data fits.
-        previous_members = self._named(class_name, members) or [member for member in members if self.fits(old, member)]
+        previous_members = self._members_for_class(class_name, members) or [
+            member for member in members if self.fits(old, member)
+        ]
         if not all(self.fits(new, member) for member in previous_members):
             return False
         # A class ignores unknown keys, so the edit fits it even if it has added the fields of another member.
-        foreign_keys = [key for key in new.keys() - old.keys() if not _declaring(key, previous_members)]
-        return not any(self.fits(new, member) for key in foreign_keys for member in _declaring(key, members))
+        foreign_keys = [key for key in new.keys() - old.keys() if not _members_declaring(key, previous_members)]
+        return not any(self.fits(new, member) for key in foreign_keys for member in _members_declaring(key, members))
 
-    def _named(self, class_name: str, members: list[Schema]) -> list[Schema]:
+    def _members_for_class(self, class_name: str, members: list[Schema]) -> list[Schema]:
         """Return the union's member for a class, or else for its nearest base, as a list of at most one."""
-        for qualified_name in self.earlier.lineage_of(class_name):
+        for qualified_name in self.old_provenance.lineage_of(class_name):
             short_name = qualified_name.rpartition(".")[2]
             if (definition := self.root.get("$defs", {}).get(short_name)) in members:
                 return [definition]
         return []
 
 
-def _declaring(key: str, members: list[Schema]) -> list[Schema]:
+def _members_declaring(key: str, members: list[Schema]) -> list[Schema]:
     """Return the members of a union that have a field with this key, as its name or an alias."""
     return [member for member in members if member["properties"].keys() & spellings_of(key, [member])]
 
@@ -170,22 +172,22 @@ def _edited_in_place(old: list[Any], new: list[Any], changed: list[int], old_tre
     That holds for all of them if they had the same classes. Otherwise an item must have kept a field value that only it
     had among the changed items, such as ``"id": 7``, and have no such value of another item.
     """
-    if _are_alike(changed, old_tree):
+    if _have_same_classes(changed, old_tree):
         return set(changed)
     indexes_by_field = defaultdict[bytes, list[int]](list)
     for index in changed:
-        for field in _fields_of(old[index]):
+        for field in _field_texts(old[index]):
             indexes_by_field[field].append(index)
     index_by_unique_field = {field: indexes[0] for field, indexes in indexes_by_field.items() if len(indexes) == 1}
     return {
         index
         for index in changed
-        if {index_by_unique_field[field] for field in _fields_of(new[index]) if field in index_by_unique_field}
+        if {index_by_unique_field[field] for field in _field_texts(new[index]) if field in index_by_unique_field}
         == {index}
     }
 
 
-def _fields_of(item: Any) -> list[bytes]:
+def _field_texts(item: Any) -> list[bytes]:
     """Return the canonical JSON of each (key, value) pair of an object. Any other value has none."""
     return [canonical([key, part]) for key, part in item.items()] if isinstance(item, dict) else []
 
@@ -202,7 +204,7 @@ def _origins_by_content(old_texts: list[bytes], new_texts: list[bytes], old_tree
         candidates = old_positions.get(text, [])
         if len(candidates) == len(positions):
             origins.update(zip(positions, candidates, strict=True))
-        elif candidates and _are_alike(candidates, old_tree):
+        elif candidates and _have_same_classes(candidates, old_tree):
             origins.update(dict.fromkeys(positions, candidates[0]))
     return origins
 
@@ -214,6 +216,6 @@ def _positions_by_text(texts: list[bytes]) -> dict[bytes, list[int]]:
     return positions
 
 
-def _are_alike(positions: list[int], old_tree: ClassTree) -> bool:
+def _have_same_classes(positions: list[int], old_tree: ClassTree) -> bool:
     """Return whether the items at these positions all had the same classes, including those of their parts."""
     return all(old_tree.at(position) == old_tree.at(positions[0]) for position in positions)

@@ -17,7 +17,7 @@ from osprotocol._values.serialization.roundtrip import is_equal
 from osprotocol._values.serialization.substitution import with_parts
 
 
-def with_untouched(edited: Any, reloaded: Any, original: Any, *, is_in_record: bool = False) -> Any:
+def restore_untouched_fields(edited: Any, reloaded: Any, original: Any, *, is_in_record: bool = False) -> Any:
     """Return an edited value in which the untouched fields of records have their original values.
 
     If nothing needs to be put back, the result is `edited` itself. Otherwise the affected containers are copied.
@@ -45,12 +45,12 @@ def with_untouched(edited: Any, reloaded: Any, original: Any, *, is_in_record: b
         return original if is_in_record and is_equal(edited, reloaded) else edited
     is_in_record |= kind == "record"
     pairs = (
-        _pairs(edited_parts, reloaded_parts)
+        _paired_positions(edited_parts, reloaded_parts)
         if kind == "sequence"
         else ((key, key) for key in edited_parts if key in reloaded_parts)
     )
     restored_parts = {
-        key: with_untouched(
+        key: restore_untouched_fields(
             edited_parts[key], reloaded_parts[old_key], original_parts[old_key], is_in_record=is_in_record
         )
         for key, old_key in pairs
@@ -59,7 +59,7 @@ def with_untouched(edited: Any, reloaded: Any, original: Any, *, is_in_record: b
     return with_parts(edited, changed) if changed else edited
 
 
-def _pairs(new: dict[int, Any], old: dict[int, Any]) -> Iterator[tuple[int, int]]:
+def _paired_positions(new: dict[int, Any], old: dict[int, Any]) -> Iterator[tuple[int, int]]:
     """Yield the new and the old position of each item in an edited sequence.
 
     The old position is that of an equal item, searching onward from the previous match. An item without an equal one is

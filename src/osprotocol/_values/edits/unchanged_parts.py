@@ -15,14 +15,14 @@ from typing import Any, Final
 
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import decode, encode
-from osprotocol._values.redaction import mark_of, with_mark, with_marks
+from osprotocol._values.redaction import merge_secrets_schemas, secrets_schema_of, with_secrets_schema
 from osprotocol._values.serialization.provenance import provenance_of
 from osprotocol._values.serialization.restoration import may_depend_on_key_order
 from osprotocol._values.type_metadata import Notes, metadata_for, metadata_of, notes_in
 
-_ALIGNED_ITEMS: Final = 500
+_MAX_ALIGNED_ITEMS: Final = 500
 """Longer lists are paired by position, because aligning them takes quadratic time."""
-_OF_THE_CONTAINER: Final = ("as", "factory", "maxlen", "members", "exact")
+_CONTAINER_NOTES: Final = ("as", "factory", "maxlen", "members", "exact")
 """The notes that still apply to a container after its content has changed."""
 
 
@@ -33,7 +33,7 @@ def paired_items(before: list[Any], after: list[Any]) -> Iterator[tuple[int | No
     in order.
     """
     blocks = [(0, len(before), 0, len(after))]
-    if max(len(before), len(after)) <= _ALIGNED_ITEMS:
+    if max(len(before), len(after)) <= _MAX_ALIGNED_ITEMS:
         old, new = ([canonical(item) for item in items] for items in (before, after))
         blocks = [block[1:] for block in SequenceMatcher(None, old, new, autojunk=False).get_opcodes()]
     for start, end, new_start, new_end in blocks:
@@ -51,14 +51,16 @@ def with_notes_of(before: str | None, after: str) -> str:
         after: the JSON of the edited version, with any type metadata.
     """
     # Notes are inherited only if the edit's own metadata consists of nothing but its classes and secrets.
-    class_notes, secrets_schema = provenance_of(after).as_notes(), with_marks(None, before, after)
+    class_notes, secrets_schema = provenance_of(after).as_notes(), merge_secrets_schemas(None, before, after)
     if (
         before is not None
         and metadata_of(before)
-        and metadata_of(after) == with_mark(metadata_for(class_notes), mark_of(after))
+        and metadata_of(after) == with_secrets_schema(metadata_for(class_notes), secrets_schema_of(after))
     ):
-        after = after.rstrip() + metadata_for(_kept(decode(before), decode(after), notes_in(before)) | class_notes)
-    return with_mark(after, secrets_schema)
+        after = after.rstrip() + metadata_for(
+            _surviving_notes(decode(before), decode(after), notes_in(before)) | class_notes
+        )
+    return with_secrets_schema(after, secrets_schema)
 
 
 def zones_in(value: Any, notes: Notes) -> dict[str, str]:
@@ -68,19 +70,19 @@ def zones_in(value: Any, notes: Notes) -> dict[str, str]:
     parts = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
     zone_by_text: dict[str, str] = {}
     for position, (key, part) in enumerate(parts if notes else ()):
-        zone_by_text |= zones_in(part, notes.get("fields", {}).get(key) or _at(notes, "items", position))
+        zone_by_text |= zones_in(part, notes.get("fields", {}).get(key) or _notes_at(notes, "items", position))
     return zone_by_text
 
 
-def _kept(before: Any, after: Any, notes: Notes) -> Notes:
+def _surviving_notes(before: Any, after: Any, notes: Notes) -> Notes:
     """Return the notes on `before` that still apply to `after`. Both are JSON data."""
     if not notes or _is_unchanged(before, after, notes):
         return notes
-    surviving: Notes = {name: notes[name] for name in _OF_THE_CONTAINER if name in notes}
+    surviving: Notes = {name: notes[name] for name in _CONTAINER_NOTES if name in notes}
     if isinstance(before, dict) and isinstance(after, dict):
-        surviving |= _kept_by_name(before, after, notes) | _kept_by_position(before, after, notes)
+        surviving |= _surviving_field_notes(before, after, notes) | _surviving_mapping_notes(before, after, notes)
     elif isinstance(before, list) and isinstance(after, list):
-        surviving["items"] = _kept_items(before, after, notes)
+        surviving["items"] = _surviving_item_notes(before, after, notes)
     else:  # an edited time keeps its zone, which loading ignores unless the offset fits
         return {"zone": notes["zone"]} if "zone" in notes else {}
     return _without_empty(surviving)
@@ -93,12 +95,12 @@ def _is_unchanged(before: Any, after: Any, notes: Notes) -> bool:
     return not may_depend_on_key_order(notes) or encode(before) == encode(after)  # a gateway may have sorted the keys
 
 
-def _kept_by_name(before: dict[str, Any], after: dict[str, Any], notes: Notes) -> Notes:
+def _surviving_field_notes(before: dict[str, Any], after: dict[str, Any], notes: Notes) -> Notes:
     """Return the notes ``fields`` and ``set`` of an object, as far as they still apply."""
     # Notes use a field's name, while the JSON may use its alias. A note without a matching key is therefore kept, which
     # is safe because loading ignores a note that does not fit.
     fields = {
-        name: _kept(before[name], after.get(name), field_notes) if name in before else field_notes
+        name: _surviving_notes(before[name], after.get(name), field_notes) if name in before else field_notes
         for name, field_notes in notes.get("fields", {}).items()
     }
     changed = {key for key in after if key not in before or canonical(before[key]) != canonical(after[key])}
@@ -108,19 +110,24 @@ def _kept_by_name(before: dict[str, Any], after: dict[str, Any], notes: Notes) -
     return {"fields": fields}
 
 
-def _kept_by_position(before: dict[str, Any], after: dict[str, Any], notes: Notes) -> Notes:
+def _surviving_mapping_notes(before: dict[str, Any], after: dict[str, Any], notes: Notes) -> Notes:
     """Return the notes ``keys`` and ``items`` of a mapping, moved to the new position of each key."""
     positions = {key: position for position, key in enumerate(before)}
     return {
-        "keys": [_at(notes, "keys", positions.get(key)) or 0 for key in after],
-        "items": [_kept(before.get(key), after[key], _at(notes, "items", positions.get(key))) for key in after],
+        "keys": [_notes_at(notes, "keys", positions.get(key)) or 0 for key in after],
+        "items": [
+            _surviving_notes(before.get(key), after[key], _notes_at(notes, "items", positions.get(key)))
+            for key in after
+        ],
     }
 
 
-def _kept_items(before: list[Any], after: list[Any], notes: Notes) -> list[Notes]:
+def _surviving_item_notes(before: list[Any], after: list[Any], notes: Notes) -> list[Notes]:
     """Return the surviving notes for each item of an edited list."""
     return [
-        {} if old_index is None else _kept(before[old_index], after[new_index], _at(notes, "items", old_index))
+        {}
+        if old_index is None
+        else _surviving_notes(before[old_index], after[new_index], _notes_at(notes, "items", old_index))
         for old_index, new_index in paired_items(before, after)
         if new_index is not None
     ]
@@ -130,7 +137,7 @@ def _without_empty(notes: Notes) -> Notes:
     return {name: note for name, note in notes.items() if (any(note) if isinstance(note, list) else note)}
 
 
-def _at(notes: Notes, name: str, position: int | None) -> Notes:
+def _notes_at(notes: Notes, name: str, position: int | None) -> Notes:
     """Return the notes at a position of the list ``items`` or ``keys``, or an empty dict if there are none."""
     listed = notes.get(name, ())
     return (listed[position] or {}) if position is not None and position < len(listed) else {}

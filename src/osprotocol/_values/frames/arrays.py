@@ -15,11 +15,11 @@ from typing import Any, Final
 from osprotocol._foundation import limits
 from osprotocol.errors import LimitExceededError
 
-_ARROW: Final = "data:application/vnd.apache.arrow.stream;class="
-_HEADS: Final = {
+_ARROW_URL_PREFIX: Final = "data:application/vnd.apache.arrow.stream;class="
+_URL_PREFIX_BY_CLASS: Final = {
     "numpy.ndarray": "data:application/x-npy;base64,",
     **{
-        name: f"{_ARROW}{name};base64,"
+        name: f"{_ARROW_URL_PREFIX}{name};base64,"
         for name in (
             *("pandas.DataFrame", "pandas.Series", "pandas.Index"),
             *("polars.DataFrame", "polars.Series", "pyarrow.Table"),
@@ -34,7 +34,7 @@ def name_of(cls: type) -> str | None:
 
     Subclasses are not supported, except those of `pandas.Index`.
     """
-    for name in _HEADS:
+    for name in _URL_PREFIX_BY_CLASS:
         module, _, class_name = name.partition(".")
         # If a library is not loaded, the class cannot come from it.
         base = getattr(sys.modules.get(module), class_name, None)
@@ -43,7 +43,7 @@ def name_of(cls: type) -> str | None:
     return None
 
 
-def to_text(value: Any) -> str:
+def to_data_url(value: Any) -> str:
     """Return the data URL of an array or frame.
 
     Raises:
@@ -56,8 +56,8 @@ def to_text(value: Any) -> str:
     try:
         data = _write(name, value)
     except ImportError as error:
-        raise ValueError(_missing(name, error)) from None
-    return _HEADS[name] + b64encode(data).decode()
+        raise ValueError(_missing_library_message(name, error)) from None
+    return _URL_PREFIX_BY_CLASS[name] + b64encode(data).decode()
 
 
 def _write(name: str, value: Any) -> bytes:
@@ -80,19 +80,19 @@ def _write(name: str, value: Any) -> bytes:
     return pandas_arrow.write_table(value) if name == "pyarrow.Table" else pandas_arrow.write(value)
 
 
-def from_text(text: str) -> Any:
+def from_data_url(text: str) -> Any:
     """Return the array or frame that a data URL holds. The result is not read-only.
 
     Raises:
         ValueError: the text is not a valid data URL of an array, or the library that it needs is not installed.
     """
-    name = next((name for name, head in _HEADS.items() if text.startswith(head)), None)
+    name = next((name for name, head in _URL_PREFIX_BY_CLASS.items() if text.startswith(head)), None)
     if name is None:
         raise ValueError("must be an array or frame, or the data URL of one")
     try:
-        return _read(name, b64decode(text[len(_HEADS[name]) :], validate=True))
+        return _read(name, b64decode(text[len(_URL_PREFIX_BY_CLASS[name]) :], validate=True))
     except ImportError as error:
-        raise ValueError(_missing(name, error)) from None
+        raise ValueError(_missing_library_message(name, error)) from None
     except Exception as error:  # noqa: BLE001 - each library has its own errors for damaged data
         raise ValueError(f"is not a valid {name}: {error}") from None
 
@@ -116,21 +116,23 @@ def _read(name: str, data: bytes) -> Any:
     return pandas_arrow.read_table(data) if name == "pyarrow.Table" else pandas_arrow.read(name, data)
 
 
-def _missing(name: str, error: ImportError) -> str:
+def _missing_library_message(name: str, error: ImportError) -> str:
     """Return the error message for a library that is not installed."""
     package = (error.name or "pyarrow").partition(".")[0]
     return f"storing or reading a {name} needs {package}; install it with 'pip install {package}'"
 
 
-def difference(first: Any, second: Any) -> str | None:
+def describe_difference(first: Any, second: Any) -> str | None:
     """Describe how two arrays or frames of the same class differ; return None if they are equal. NaN equals NaN."""
     name = name_of(type(first)) or ""
     if name.startswith("pandas."):
         from osprotocol._values.frames import pandas_arrow
 
-        return pandas_arrow.difference(first, second)
+        return pandas_arrow.describe_difference(first, second)
     if name == "numpy.ndarray":
-        is_same = (first.dtype, first.shape) == (second.dtype, second.shape) and _cells(first) == _cells(second)
+        is_same = (first.dtype, first.shape) == (second.dtype, second.shape) and _cell_bytes(first) == _cell_bytes(
+            second
+        )
     elif name.startswith("polars."):
         first_frame, second_frame = (
             (first.to_frame(), second.to_frame()) if name == "polars.Series" else (first, second)
@@ -139,11 +141,11 @@ def difference(first: Any, second: Any) -> str | None:
     else:
         # Arrow's `equals` is false for tables with NaN, so their serialized forms are compared too.
         is_same = first is second or (
-            name == "pyarrow.Table" and (first.equals(second) or to_text(first) == to_text(second))
+            name == "pyarrow.Table" and (first.equals(second) or to_data_url(first) == to_data_url(second))
         )
     return None if is_same else "its values or dtypes differ"
 
 
-def _cells(array: Any) -> Any:
+def _cell_bytes(array: Any) -> Any:
     """Return the bytes of a numpy array. A structured array is read field by field, to skip its arbitrary padding."""
-    return [_cells(array[name]) for name in array.dtype.names] if array.dtype.names else array.tobytes()
+    return [_cell_bytes(array[name]) for name in array.dtype.names] if array.dtype.names else array.tobytes()

@@ -32,7 +32,7 @@ class _TextForm(NamedTuple):
     parse: Callable[[str], Any]
 
 
-_AS_TEXT: Final[dict[type, _TextForm]] = {
+_TEXT_FORMATS: Final[dict[type, _TextForm]] = {
     Decimal: _TextForm(str, Decimal),
     UUID: _TextForm(str, UUID),
     complex: _TextForm(str, complex),
@@ -40,8 +40,8 @@ _AS_TEXT: Final[dict[type, _TextForm]] = {
     bytes: _TextForm(lambda data: b64encode(data).decode(), b64decode),
 }
 """The classes that are stored as one string."""
-_READERS: Final = {cls.__name__: form.parse for cls, form in _AS_TEXT.items()}
-_COLLECTIONS: Final = {cls.__name__: cls for cls in (list, tuple, set, frozenset)}
+_PARSER_BY_TAG: Final = {cls.__name__: form.parse for cls, form in _TEXT_FORMATS.items()}
+_COLLECTION_BY_TAG: Final = {cls.__name__: cls for cls in (list, tuple, set, frozenset)}
 
 
 def write_cell(cell: Any) -> str:
@@ -50,27 +50,27 @@ def write_cell(cell: Any) -> str:
     Raises:
         ValueError: the cell holds an unsupported class, or is nested too deeply.
     """
-    return json.dumps(_data(cell, 0))
+    return json.dumps(_encode(cell, 0))
 
 
-def _data(cell: Any, depth: int) -> Any:
+def _encode(cell: Any, depth: int) -> Any:
     """Return a cell as JSON data. The keys and values of a dict alternate in one list."""
     cls = type(cell)
     if cls in SCALARS:
         return cell
     if depth > limits.JSON_DEPTH:
         raise ValueError("it is nested too deeply")
-    if cls in _AS_TEXT:
-        return [cls.__name__, _AS_TEXT[cls].format(cell)]
-    if cls is dict or cls in _COLLECTIONS.values():
+    if cls in _TEXT_FORMATS:
+        return [cls.__name__, _TEXT_FORMATS[cls].format(cell)]
+    if cls is dict or cls in _COLLECTION_BY_TAG.values():
         parts = [part for pair in cell.items() for part in pair] if cls is dict else cell
-        return [cls.__name__, *(_data(part, depth + 1) for part in parts)]
+        return [cls.__name__, *(_encode(part, depth + 1) for part in parts)]
     if cls is timedelta:
         return ["timedelta", cell.days, cell.seconds, cell.microseconds]
-    return _library_data(cell)
+    return _encode_library_value(cell)
 
 
-def _library_data(cell: Any) -> Any:
+def _encode_library_value(cell: Any) -> Any:
     """Return the JSON data of a datetime, a time, or a value of numpy or pandas. Reject any other class."""
     cls, np = type(cell), sys.modules["numpy"]
     name = scalars.name_of(cls)
@@ -83,7 +83,7 @@ def _library_data(cell: Any) -> Any:
         text = (cell if zone_name is None else cell.replace(tzinfo=None)).isoformat()
         return [cls.__name__, text, zone_name, cell.fold, getattr(cell, "unit", None)]
     if name == "Timedelta":
-        return [name, _library_data(cell.to_timedelta64())]
+        return [name, _encode_library_value(cell.to_timedelta64())]
     if name == "numpy":
         return ["numpy", scalars.to_data(cell), scalars.notes_on(cell)["numpy"]]
     # NaT and NA are singletons, so the tag is enough.
@@ -94,32 +94,32 @@ def _library_data(cell: Any) -> Any:
         return ["ndarray", b64encode(file.getvalue()).decode()]
     if cls is np.ndarray and cell.ndim == 1:  # Arrow converts a list of strings to such an array
         # The high starting depth allows only a little nesting inside the array.
-        return ["objects", *(_data(part, limits.JSON_DEPTH - 2) for part in cell)]
+        return ["objects", *(_encode(part, limits.JSON_DEPTH - 2) for part in cell)]
     raise ValueError(f"it holds a {cls.__name__}")
 
 
 def read_cell(text: str) -> Any:
     """Return the cell for a text that `write_cell` wrote."""
-    return _value(json.loads(text))
+    return _decode(json.loads(text))
 
 
-def _value(data: Any) -> Any:
+def _decode(data: Any) -> Any:
     if type(data) is not list:
         return data
     tag, *parts = data
-    if tag in _READERS:
-        return _READERS[tag](*parts)
-    if tag in _COLLECTIONS:
-        return _COLLECTIONS[tag](map(_value, parts))
+    if tag in _PARSER_BY_TAG:
+        return _PARSER_BY_TAG[tag](*parts)
+    if tag in _COLLECTION_BY_TAG:
+        return _COLLECTION_BY_TAG[tag](map(_decode, parts))
     if tag == "dict":
-        return dict(zip(map(_value, parts[::2]), map(_value, parts[1::2]), strict=True))
+        return dict(zip(map(_decode, parts[::2]), map(_decode, parts[1::2]), strict=True))
     if tag == "timedelta":
         return timedelta(*parts)
-    return _library_value(tag, parts)
+    return _decode_library_value(tag, parts)
 
 
-def _library_value(tag: str, parts: list[Any]) -> Any:
-    """Rebuild a value that `_library_data` wrote, from its tag and the rest of its list."""
+def _decode_library_value(tag: str, parts: list[Any]) -> Any:
+    """Rebuild a value that `_encode_library_value` wrote, from its tag and the rest of its list."""
     np, pd = sys.modules["numpy"], sys.modules["pandas"]
     if tag in ("datetime", "time", "Timestamp"):
         text, zone_name, fold, unit = parts
@@ -127,11 +127,11 @@ def _library_value(tag: str, parts: list[Any]) -> Any:
         moment = pd.Timestamp(text).as_unit(unit) if tag == "Timestamp" else cls.fromisoformat(text)
         return moment.replace(fold=fold) if zone_name is None else moment.replace(tzinfo=ZoneInfo(zone_name), fold=fold)
     if tag == "Timedelta":
-        return pd.Timedelta(_value(parts[0]))
+        return pd.Timedelta(_decode(parts[0]))
     if tag == "numpy":
-        return scalars.as_numpy(*parts)
+        return scalars.restore_numpy(*parts)
     if tag == "ndarray":
         return np.lib.format.read_array(BytesIO(b64decode(parts[0])), allow_pickle=False)
     if tag == "objects":
-        return np.fromiter(map(_value, parts), object, len(parts))
+        return np.fromiter(map(_decode, parts), object, len(parts))
     return {"NaTType": pd.NaT, "NAType": pd.NA}[tag]

@@ -26,7 +26,7 @@ import pyarrow as pa
 from osprotocol._values.frames.object_cells import read_cell, write_cell
 from osprotocol._values.identity.content import canonical
 
-_LAYOUT: Final = b"osprotocol"
+_LAYOUT_KEY: Final = b"osprotocol"
 """The key of the layout in the metadata of the table's schema."""
 
 
@@ -57,7 +57,7 @@ def write(value: Any) -> bytes:
     columns: list[tuple[str, Any]] = []
     if isinstance(value, pd.DataFrame):
         columns = [(f"column {label!r}", column) for label, column in value.items()]
-        index, layout["labels"] = value.index, _nested(value.columns)
+        index, layout["labels"] = value.index, _write_nested(value.columns)
     elif isinstance(value, pd.Series):
         columns = [("the series", value)]
         index, layout["name"] = value.index, write_cell(value.name)
@@ -72,7 +72,7 @@ def write(value: Any) -> bytes:
     else:
         freq = getattr(index, "freq", None)
         # A PeriodIndex has its frequency in its dtype.
-        is_named = freq is not None and not isinstance(index, pd.PeriodIndex) and _has_name(pd, freq)
+        is_named = freq is not None and not isinstance(index, pd.PeriodIndex) and _is_restorable_from_string(pd, freq)
         layout["index"]["freq"] = freq.freqstr if freq is not None and is_named else None
         columns += [("the index", index.get_level_values(level)) for level in range(index.nlevels)]
     written = [
@@ -81,10 +81,10 @@ def write(value: Any) -> bytes:
     ]
     layout["columns"] = [encoding for _, encoding in written]
     table = pa.table({str(position): array for position, (array, _) in enumerate(written)})
-    return write_table(table.replace_schema_metadata({_LAYOUT: json.dumps(layout)}))
+    return write_table(table.replace_schema_metadata({_LAYOUT_KEY: json.dumps(layout)}))
 
 
-def _has_name(pd: Any, freq: Any) -> bool:
+def _is_restorable_from_string(pd: Any, freq: Any) -> bool:
     """Return whether a frequency can be rebuilt from its string, which a calendar with custom holidays cannot."""
     try:
         return bool(pd.tseries.frequencies.to_offset(freq.freqstr) == freq)
@@ -92,7 +92,7 @@ def _has_name(pd: Any, freq: Any) -> bool:
         return False
 
 
-def _nested(index: Any) -> str:
+def _write_nested(index: Any) -> str:
     """Return an index as a stream in base64, to embed in the layout."""
     return b64encode(write(index)).decode()
 
@@ -107,7 +107,10 @@ def _write_column(description: str, column: Any) -> tuple[Any, dict[str, Any]]:
     dtype = column.dtype
     try:
         if isinstance(dtype, pd.CategoricalDtype):
-            return pa.array(column.cat.codes), {"categories": _nested(dtype.categories), "ordered": bool(dtype.ordered)}
+            return pa.array(column.cat.codes), {
+                "categories": _write_nested(dtype.categories),
+                "ordered": bool(dtype.ordered),
+            }
         if pd.api.types.is_object_dtype(dtype):
             return _write_objects(column.tolist())
         if isinstance(dtype, pd.ArrowDtype):
@@ -136,7 +139,7 @@ def read(class_name: str, data: bytes) -> Any:
     import pandas as pd
 
     table = read_table(data)
-    layout = json.loads(table.schema.metadata[_LAYOUT])
+    layout = json.loads(table.schema.metadata[_LAYOUT_KEY])
     columns = [
         _read_column(pd, array, encoding) for array, encoding in zip(table.columns, layout["columns"], strict=True)
     ]
@@ -202,7 +205,7 @@ def _read_column(pd: Any, array: Any, encoding: dict[str, Any]) -> Any:
     return pd.Series(array.to_numpy(), dtype=dtype)
 
 
-def difference(first: Any, second: Any) -> str | None:
+def describe_difference(first: Any, second: Any) -> str | None:
     """Describe how two frames, series or indexes differ; return None if they are equal."""
     import pandas as pd
 

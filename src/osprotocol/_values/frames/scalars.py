@@ -22,7 +22,7 @@ from pydantic_core import SchemaValidator, core_schema
 
 from osprotocol._values.type_metadata import Notes
 
-_DURATION = SchemaValidator(core_schema.timedelta_schema())
+_TIMEDELTA_VALIDATOR = SchemaValidator(core_schema.timedelta_schema())
 
 
 def _name_of(cls: type) -> str | None:
@@ -66,7 +66,7 @@ def notes_on(value: Any) -> Notes:
     return {"pandas": [name, value.nanoseconds, value.unit] if name == "Timedelta" else [name]}
 
 
-def as_numpy(value: Any, note: list[str]) -> Any:
+def restore_numpy(value: Any, note: list[str]) -> Any:
     """Restore a numpy scalar from its loaded value and its note.
 
     The value is returned unchanged if it is not a scalar. Without numpy it stays a Python value, which for a number is
@@ -94,7 +94,7 @@ def as_numpy(value: Any, note: list[str]) -> Any:
     return np.array(value.astype("int64") if isinstance(value, np.timedelta64) else value, dtype)[()]
 
 
-def as_pandas(value: Any, note: list[Any]) -> Any:
+def restore_pandas(value: Any, note: list[Any]) -> Any:
     """Restore a pandas scalar from its note and its loaded value: JSON data, a datetime or a timedelta.
 
     A value that does not fit the note is returned unchanged.
@@ -116,7 +116,7 @@ def as_pandas(value: Any, note: list[Any]) -> Any:
     if name == "Timestamp" and isinstance(value, str | datetime):
         return pd.Timestamp(value).as_unit(unit).replace(nanosecond=nanoseconds)
     if name == "Timedelta" and isinstance(value, str | timedelta):
-        span = pd.Timedelta(_DURATION.validate_python(value)).as_unit(unit)
+        span = pd.Timedelta(_TIMEDELTA_VALIDATOR.validate_python(value)).as_unit(unit)
         return span + pd.Timedelta(nanoseconds - span.nanoseconds, "ns") if nanoseconds else span
     return value
 
@@ -134,11 +134,11 @@ def convert(cls: type, value: Any) -> Any:
         raise ValueError(message)
     try:
         if name == "Timedelta":
-            return cls(_DURATION.validate_python(value))
+            return cls(_TIMEDELTA_VALIDATOR.validate_python(value))
         if name == "Timestamp":
             scalar = cls(value) if isinstance(value, str | datetime) else None
         else:
-            scalar = _numpy_of(cls, value)
+            scalar = _convert_to_numpy(cls, value)
     except (TypeError, ArithmeticError, ValueError):
         scalar = None
     if scalar is None:
@@ -146,7 +146,7 @@ def convert(cls: type, value: Any) -> Any:
     return scalar
 
 
-def _numpy_of(cls: type, value: Any) -> Any:
+def _convert_to_numpy(cls: type, value: Any) -> Any:
     """Convert a value to a numpy scalar class. Return None if it does not fit, as 1.5 does not fit an integer."""
     np = sys.modules["numpy"]
     if value is None and issubclass(cls, np.floating):
@@ -156,6 +156,6 @@ def _numpy_of(cls: type, value: Any) -> Any:
     if cls in (np.generic, np.number, np.integer, np.signedinteger, np.unsignedinteger, np.inexact, np.floating):
         scalar = np.array(value)[()]  # the class is abstract, so the note supplies the exact dtype later
         return np.uint64(value) if cls is np.unsignedinteger else scalar if isinstance(scalar, cls) else None
-    # A bare number has no unit, so nanoseconds stand in until `as_numpy` applies the note.
+    # A bare number has no unit, so nanoseconds stand in until `restore_numpy` applies the note.
     scalar = cls(value, "ns") if cls is np.timedelta64 and type(value) is int else cls(value)
     return None if scalar.dtype.kind in "biu" and scalar != value else scalar

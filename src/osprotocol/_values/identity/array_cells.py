@@ -17,21 +17,21 @@ from typing import Any
 from osprotocol._values.inspection.kinds import library_of
 from osprotocol._values.json import digest
 
-_WIDEST = {"b": "?", "i": "<i8", "u": "<u8", "f": "<f8"}
+_WIDEST_DTYPE_BY_KIND = {"b": "?", "i": "<i8", "u": "<u8", "f": "<f8"}
 """For each numeric dtype kind, the widest little-endian dtype, to which a column is converted before it is hashed."""
 
 
-def cells_in(array: Any) -> list[Any] | None:
+def portable_parts(array: Any) -> list[Any] | None:
     """Return the labels and cells of an array or frame, as a list of parts.
 
     Return None for a numpy array that needs no portable form: a masked one, or one of numbers, bytes or structured
     rows.
     """
-    readers = {"numpy": _numpy, "pandas": _pandas, "polars": _polars, "pyarrow": _arrow}
+    readers = {"numpy": _numpy_parts, "pandas": _pandas_parts, "polars": _polars_parts, "pyarrow": _arrow_parts}
     return readers[library_of(type(array))](array)
 
 
-def without_unit(times: Any) -> list[str]:
+def time_digests(times: Any) -> list[str]:
     """Return digests of a numpy datetime64 or timedelta64 value or array that do not depend on its unit.
 
     The whole seconds and the remaining nanoseconds are hashed separately. Units finer than nanoseconds are hashed as
@@ -45,18 +45,18 @@ def without_unit(times: Any) -> list[str]:
     return [times.dtype.kind, digest(seconds.tobytes()), digest(nanoseconds.tobytes())]
 
 
-def zone_of(tzinfo: Any) -> str:
+def zone_name_of(tzinfo: Any) -> str:
     """Return the name of a zoneinfo or pytz time zone, or an empty string for UTC, a fixed offset or None."""
     name = getattr(tzinfo, "key", None) or getattr(tzinfo, "zone", None) or ""
     return "" if name == "UTC" else name
 
 
-def _numpy(array: Any) -> list[Any] | None:
+def _numpy_parts(array: Any) -> list[Any] | None:
     if hasattr(array, "mask"):
         return None
     # The dtype kinds are: m timedelta, M datetime, O object, T and U string.
     if array.dtype.kind in "mM":
-        return [list(array.shape), without_unit(array)]
+        return [list(array.shape), time_digests(array)]
     if array.dtype.kind not in "OTU":
         return None
     # NaN and None both mark a missing value, so they count as the same.
@@ -64,25 +64,25 @@ def _numpy(array: Any) -> list[Any] | None:
     return [list(array.shape), cells]
 
 
-def _pandas(value: Any) -> list[Any]:
+def _pandas_parts(value: Any) -> list[Any]:
     pandas = sys.modules["pandas"]
     if isinstance(value, pandas.DataFrame):
-        return [value.index, value.columns, *(_column(column) for _, column in value.items())]
+        return [value.index, value.columns, *(_column_parts(column) for _, column in value.items())]
     if isinstance(value, pandas.Series):
-        return [value.index, value.name, _column(value)]
+        return [value.index, value.name, _column_parts(value)]
     if isinstance(value, pandas.Index):
         levels = map(value.get_level_values, range(value.nlevels))
-        return [list(value.names), *(_column(pandas.Series(level, dtype=level.dtype)) for level in levels)]
+        return [list(value.names), *(_column_parts(pandas.Series(level, dtype=level.dtype)) for level in levels)]
     if isinstance(value.dtype, pandas.StringDtype):  # match the numpy array that pandas 2 has in its place
         return [[len(value)], value.to_numpy(object, na_value=None).tolist()]
-    return _column(pandas.Series(value))
+    return _column_parts(pandas.Series(value))
 
 
-def _column(column: Any) -> list[Any]:
+def _column_parts(column: Any) -> list[Any]:
     """Return the parts of a pandas series without its index: where values are missing, and all other values."""
     pandas = sys.modules["pandas"]
     if isinstance(column.dtype, pandas.CategoricalDtype):
-        return [column.cat.ordered, column.cat.categories, _column(column.cat.codes)]
+        return [column.cat.ordered, column.cat.categories, _column_parts(column.cat.codes)]
     is_missing = column.isna().to_numpy(bool)
     missing_digest, present = digest(is_missing.tobytes()), column[~is_missing] if is_missing.any() else column
     # Infer a native dtype, so that the same values look alike whether they are held as objects, by Arrow or by numpy.
@@ -90,42 +90,45 @@ def _column(column: Any) -> list[Any]:
         is_mixed = pandas.api.types.infer_dtype(present) == "mixed-integer-float"  # inference would round integers
         present = present if is_mixed else present.astype(object).infer_objects()
     kind = present.dtype.kind if len(present) else "O"
-    if kind in _WIDEST:
+    if kind in _WIDEST_DTYPE_BY_KIND:
         return [
             missing_digest,
             kind,
             getattr(present.dtype, "itemsize", 8),
-            digest(present.to_numpy(_WIDEST[kind]).tobytes()),
+            digest(present.to_numpy(_WIDEST_DTYPE_BY_KIND[kind]).tobytes()),
         ]
     if isinstance(present.dtype, pandas.DatetimeTZDtype):
         local, utc = present.dt.tz_localize(None), present.dt.tz_convert(None)
-        return [missing_digest, zone_of(present.dt.tz), local.to_numpy(), utc.to_numpy()]
+        return [missing_digest, zone_name_of(present.dt.tz), local.to_numpy(), utc.to_numpy()]
     return [missing_digest, present.to_numpy() if kind in "mM" else present.tolist()]
 
 
-def _polars(value: Any) -> list[Any]:
+def _polars_parts(value: Any) -> list[Any]:
     if hasattr(value, "get_columns"):
         return list(value.get_columns())
     if unit := getattr(value.dtype, "time_unit", None):
         zone = getattr(value.dtype, "time_zone", "duration")
-        return [value.name, zone, _nanoseconds(value.to_physical().to_list(), unit)]
+        return [value.name, zone, _to_nanoseconds(value.to_physical().to_list(), unit)]
     if value.dtype.is_temporal():
         return [value.name, value.dtype.base_type().__name__, value.to_physical().to_list()]
     is_number = value.dtype.is_integer() or value.dtype.is_float()
     return [value.name, value.dtype.base_type().__name__ if is_number else "", value.to_list()]
 
 
-def _arrow(value: Any) -> list[Any]:
+def _arrow_parts(value: Any) -> list[Any]:
     if hasattr(value, "column_names"):
         return [value.column_names, *value.columns]
     if isinstance(value.type, (sys.modules["pyarrow"].TimestampType, sys.modules["pyarrow"].DurationType)):
-        return [getattr(value.type, "tz", "duration"), _nanoseconds(value.cast("int64").to_pylist(), value.type.unit)]
+        return [
+            getattr(value.type, "tz", "duration"),
+            _to_nanoseconds(value.cast("int64").to_pylist(), value.type.unit),
+        ]
     types = sys.modules["pyarrow"].types
     is_number = types.is_integer(value.type) or types.is_floating(value.type)
     return [str(value.type) if is_number else "", value.to_pylist()]
 
 
-def _nanoseconds(counts: list[int | None], unit: str) -> list[int | None]:
+def _to_nanoseconds(counts: list[int | None], unit: str) -> list[int | None]:
     """Convert counts of a time unit to nanoseconds. None stays None."""
     factor = 1_000 ** ("ns", "us", "ms", "s").index(unit)
     return [count and count * factor for count in counts]

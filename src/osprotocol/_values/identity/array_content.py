@@ -21,10 +21,10 @@ def parts_of(array: Any) -> tuple[str, list[Any]]:
     A part may itself be an array, such as a frame's index or column, which the caller takes apart in turn. The
     description is empty where the parts carry the types.
     """
-    return _PARTS[library_of(type(array))](array)
+    return _READER_BY_LIBRARY[library_of(type(array))](array)
 
 
-def _numpy(array: Any) -> tuple[str, list[Any]]:
+def _numpy_parts(array: Any) -> tuple[str, list[Any]]:
     if array.dtype.names:  # a structured array has arbitrary padding between its fields
         parts = [array[name] for name in array.dtype.names]
     elif hasattr(array, "mask") or array.dtype.hasobject or array.dtype.kind == "T":
@@ -36,14 +36,14 @@ def _numpy(array: Any) -> tuple[str, list[Any]]:
     return str(array.dtype), [list(array.shape), *parts]
 
 
-def _pandas(value: Any) -> tuple[str, list[Any]]:
+def _pandas_parts(value: Any) -> tuple[str, list[Any]]:
     pandas = sys.modules["pandas"]
     if isinstance(value, pandas.DataFrame):
-        return "", [value.index, value.columns, *(_cells(column) for _, column in value.items())]
+        return "", [value.index, value.columns, *(_column_values(column) for _, column in value.items())]
     if isinstance(value, pandas.Series):
-        return "", [value.index, value.name, _cells(value)]
+        return "", [value.index, value.name, _column_values(value)]
     if isinstance(value, pandas.Index):
-        return "", [list(value.names), _cells(value)]
+        return "", [list(value.names), _column_values(value)]
     if isinstance(value, pandas.Categorical):
         return f"ordered {value.ordered}", [value.categories, value.codes]
     if isinstance(value.dtype, pandas.DatetimeTZDtype):
@@ -51,14 +51,14 @@ def _pandas(value: Any) -> tuple[str, list[Any]]:
     return str(value.dtype), [value.tolist()]
 
 
-def _cells(column: Any) -> Any:
+def _column_values(column: Any) -> Any:
     """Return the values of a pandas series or index: a numpy array, or an extension array for other dtypes."""
     if not isinstance(column.dtype, sys.modules["numpy"].dtype):
         return column.array
     return column.to_numpy()
 
 
-def _polars(value: Any) -> tuple[str, list[Any]]:
+def _polars_parts(value: Any) -> tuple[str, list[Any]]:
     if hasattr(value, "get_columns"):
         return "", value.get_columns()
     if value.dtype.is_temporal():  # Python's types have no nanoseconds
@@ -66,17 +66,17 @@ def _polars(value: Any) -> tuple[str, list[Any]]:
     return str(value.dtype), [value.name, value.to_list()]
 
 
-def _arrow(value: Any) -> tuple[str, list[Any]]:
+def _arrow_parts(value: Any) -> tuple[str, list[Any]]:
     if hasattr(value, "column_names"):
         return "", [value.column_names, *value.columns]
     return str(value.type), [value.to_pylist()]
 
 
-_PARTS: dict[str, Callable[[Any], tuple[str, list[Any]]]] = {
-    "numpy": _numpy,
-    "pandas": _pandas,
-    "polars": _polars,
-    "pyarrow": _arrow,
+_READER_BY_LIBRARY: dict[str, Callable[[Any], tuple[str, list[Any]]]] = {
+    "numpy": _numpy_parts,
+    "pandas": _pandas_parts,
+    "polars": _polars_parts,
+    "pyarrow": _arrow_parts,
 }
 
 
@@ -95,19 +95,19 @@ def copy_of(array: Any, copy_cell: Callable[[Any], Any]) -> Any:
         if copy.dtype == object:
             for index, cell in enumerate(array.flat):
                 # Assigning a boxed cell to a slice keeps numpy from unpacking a cell that is a list.
-                copy.flat[index : index + 1] = _boxed([copy_cell(cell)])
+                copy.flat[index : index + 1] = _object_array([copy_cell(cell)])
         return copy
     pandas, copy = sys.modules["pandas"], array.copy()
     if isinstance(array, pandas.DataFrame):
         for index, dtype in enumerate(array.dtypes):
             if dtype == "object":
-                cells = _boxed([copy_cell(cell) for cell in array.iloc[:, index]])
+                cells = _object_array([copy_cell(cell) for cell in array.iloc[:, index]])
                 copy.isetitem(index, pandas.Series(cells, index=copy.index, dtype=object))
     elif isinstance(array, pandas.Series) and array.dtype == object:
-        copy.iloc[:] = _boxed([copy_cell(cell) for cell in array])
+        copy.iloc[:] = _object_array([copy_cell(cell) for cell in array])
     return copy
 
 
-def _boxed(cells: list[Any]) -> Any:
+def _object_array(cells: list[Any]) -> Any:
     """Return a one-dimensional object array with one cell for each item, even if the items are lists."""
     return sys.modules["numpy"].fromiter(cells, dtype=object, count=len(cells))

@@ -1,13 +1,13 @@
-"""Reads long lists and dicts for a digest much faster than `Content` does, with exactly the same result.
+"""Reads long lists and dicts for a digest much faster than `ContentReader` does, with exactly the same result.
 
-`Content` turns a value into JSON data, and records facts about its parts in `types` and `keys`, with a Python call for
-each part. This module works on *columns* instead: many values side by side, such as one field of all rows, which
-compiled functions like `map` process together. Anything that does not fit in columns raises `IrregularError`, and is
-then read item by item.
+`ContentReader` turns a value into JSON data, and records facts about its parts in `types` and `keys`, with a Python
+call for each part. This module works on *columns* instead: many values side by side, such as one field of all rows,
+which compiled functions like `map` process together. Anything that does not fit in columns raises `NotColumnarError`,
+and is then read item by item.
 
 A digest needs only the `repr` of each (path, description) fact, which is called a *line* here, so the lines are built
-directly as strings. Any change to `Content` must be mirrored here; `tests/values/test_columns.py` checks that the two
-agree.
+directly as strings. Any change to `ContentReader` must be mirrored here; `tests/values/test_columns.py` checks that the
+two agree.
 """
 
 from __future__ import annotations
@@ -25,68 +25,68 @@ from pydantic import BaseModel
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
 from osprotocol._foundation import limits
-from osprotocol._values.identity.content import NEWER_FIELDS, Content, Path
+from osprotocol._values.identity.content import NEWER_FIELDS, ContentReader, Path
 from osprotocol._values.inspection import columns
 from osprotocol._values.inspection.columns import (
     FIELDS_SET_OF,
-    MANY,
-    IrregularError,
-    Table,
-    address,
+    MIN_BULK_ITEMS,
+    DictTable,
+    NotColumnarError,
     exhaust,
-    flat,
-    hold_scalars,
+    flatten,
+    hold_only_scalars,
+    object_id,
 )
 from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
 
-_WRITTEN: Final = frozenset((date, datetime, time, timedelta, Decimal, UUID))
+_JSON_ATOMS: Final = frozenset((date, datetime, time, timedelta, Decimal, UUID))
 """The immutable classes whose content is just what pydantic writes, so that a whole column can be converted at once."""
 
 
-class WholeContent(Content):
-    """A `Content` without a limit on parts, which reads long containers by columns.
+class BulkContentReader(ContentReader):
+    """A `ContentReader` without a limit on parts, which reads long containers by columns.
 
     Its `types` and `keys` are incomplete. Use `type_lines` and `key_lines` instead.
     """
 
-    __slots__ = ("_is_regular", "_read_keys", "_read_types")
+    __slots__ = ("_column_key_lines", "_column_type_lines", "_may_use_columns")
 
     def __init__(self, *, is_portable: bool = False) -> None:
         super().__init__(is_portable=is_portable)
-        self._read_types: list[str] = []
-        self._read_keys: list[str] = []
+        self._column_type_lines: list[str] = []
+        self._column_key_lines: list[str] = []
         # After one failure, columns are not tried again. Otherwise every nested list would repeat the failed work.
-        self._is_regular = True
+        self._may_use_columns = True
 
     @property
     def type_lines(self) -> list[str]:
-        """The `repr` of every fact that `Content` would have in `types`, in no particular order."""
-        return [*map(repr, self.types), *self._read_types]
+        """The `repr` of every fact that `ContentReader` would have in `types`, in no particular order."""
+        return [*map(repr, self.types), *self._column_type_lines]
 
     @property
     def key_lines(self) -> list[str]:
-        """The `repr` of every fact that `Content` would have in `keys`, in no particular order."""
-        return [*map(repr, self.keys), *self._read_keys]
+        """The `repr` of every fact that `ContentReader` would have in `keys`, in no particular order."""
+        return [*map(repr, self.keys), *self._column_key_lines]
 
-    def _items(self, items: Any, keys: Any, path: Path) -> list[Any]:
-        if len(items) >= MANY and self._is_regular:
-            reader, parent_path = _Columns(), repr(path)
+    def _read_items(self, items: Any, keys: Any, path: Path) -> list[Any]:
+        if len(items) >= MIN_BULK_ITEMS and self._may_use_columns:
+            reader, parent_path = _ColumnReader(), repr(path)
             try:
                 paths = [f"({parent_path}, {key!r})" for key in keys]
-                contents = columns.without_collections(
-                    reader.read, list(items), paths, (self._open,), self._records > 0
+                contents = columns.with_gc_paused(
+                    reader.read, list(items), paths, (self._ancestor_ids,), self._record_depth > 0
                 )
-            except IrregularError:
-                self._is_regular = False
+            except NotColumnarError:
+                self._may_use_columns = False
             else:
-                self._read_types += reader.types
-                self._read_keys += reader.keys
+                self._column_type_lines += reader.types
+                self._column_key_lines += reader.keys
                 self.has_secret |= reader.has_secret
                 return contents
-        return super()._items(items, keys, path)
+        return super()._read_items(items, keys, path)
 
 
-class PlainContent(WholeContent):
+class ParsedJsonReader(BulkContentReader):
     """A reader for values that were just parsed from JSON, and so are their own content. It collects no `keys`."""
 
     __slots__ = ()
@@ -95,16 +95,16 @@ class PlainContent(WholeContent):
         return value
 
 
-class _Columns:
-    """Reads the items of one container by columns. Its findings are discarded if it raises `IrregularError`.
+class _ColumnReader:
+    """Reads the items of one container by columns. Its findings are discarded if it raises `NotColumnarError`.
 
     The methods share three arguments. `paths` has the `repr` of each value's path. `ancestor_ids` has, for each
     enclosing level, the addresses of its containers; the first set has those of all levels outside this reader.
     `in_record` says whether the values are inside a model or dataclass.
 
     Attributes:
-        types: the lines for `Content.types`.
-        keys: the lines for `Content.keys`.
+        types: the lines for `ContentReader.types`.
+        keys: the lines for `ContentReader.keys`.
         has_secret: whether a secret such as a `SecretStr` was found.
     """
 
@@ -123,10 +123,10 @@ class _Columns:
                 very deeply nested.
         """
         if len(ancestor_ids[0]) + len(ancestor_ids) > limits.JSON_DEPTH:
-            raise IrregularError
-        return columns.by_class(partial(self._of_class, ancestor_ids, in_record), values, paths)
+            raise NotColumnarError
+        return columns.map_by_class(partial(self._read_same_class, ancestor_ids, in_record), values, paths)
 
-    def _of_class(
+    def _read_same_class(
         self, ancestor_ids: tuple[set[int], ...], in_record: bool, cls: type, values: list[Any], paths: list[str]
     ) -> list[Any]:
         """Return the content of each value in a column whose values all have the class `cls`."""
@@ -134,26 +134,26 @@ class _Columns:
             return values
         kind = kind_of_class(cls)
         if kind == "atom":
-            return self._atoms(cls, values, paths)
-        if cls in (set, frozenset) and hold_scalars(values):
+            return self._read_atoms(cls, values, paths)
+        if cls in (set, frozenset) and hold_only_scalars(values):
             self.types += _lines(paths, cls.__name__)
             return _sorted_members(values)
-        ids = set(map(address, values))
+        ids = set(map(object_id, values))
         if not all(map(ids.isdisjoint, ancestor_ids)):
-            raise IrregularError
+            raise NotColumnarError
         ancestor_ids = (*ancestor_ids, ids)
         if cls is dict:
-            return self._dicts(Table(values), paths, ancestor_ids, in_record)
+            return self._read_dicts(DictTable(values), paths, ancestor_ids, in_record)
         if cls is not list:
             self.types += _lines(paths, cls.__name__)
         if cls is list or cls is tuple:
-            return self._sequences(values, paths, ancestor_ids, in_record)
+            return self._read_sequences(values, paths, ancestor_ids, in_record)
         if (cls.__module__, cls.__name__) in NEWER_FIELDS:
-            raise IrregularError
+            raise NotColumnarError
         # This raises IrregularError for anything other than models and dataclasses.
-        table = columns.fields_in(cls, values)
+        table = columns.field_table(cls, values)
         if not table.has_text_keys:
-            raise IrregularError
+            raise NotColumnarError
         if issubclass(cls, BaseModel):
             # Add the line ((path, name), 'set') for each optional field that a model has set.
             fields_sets = list(map(FIELDS_SET_OF, values))
@@ -162,18 +162,20 @@ class _Columns:
                 self.types += [
                     f"(({path}{suffix}" for path in compress(paths, map(contains, fields_sets, repeat(name)))
                 ]
-        return self._fields(table, paths, ancestor_ids, True)
+        return self._read_fields(table, paths, ancestor_ids, True)
 
-    def _sequences(
+    def _read_sequences(
         self, values: list[Any], paths: list[str], ancestor_ids: tuple[set[int], ...], in_record: bool
     ) -> list[Any]:
-        if hold_scalars(values):
+        if hold_only_scalars(values):
             return values if type(values[0]) is list else list(map(list, values))
         sizes = list(map(len, values))
         item_paths = [f"({path}, {index})" for path, size in zip(paths, sizes, strict=True) for index in range(size)]
-        return columns.regrouped(self.read(flat(values), item_paths, ancestor_ids, in_record), sizes)
+        return columns.unflatten(self.read(flatten(values), item_paths, ancestor_ids, in_record), sizes)
 
-    def _dicts(self, table: Table, paths: list[str], ancestor_ids: tuple[set[int], ...], in_record: bool) -> list[Any]:
+    def _read_dicts(
+        self, table: DictTable, paths: list[str], ancestor_ids: tuple[set[int], ...], in_record: bool
+    ) -> list[Any]:
         """Add a line with the sorted keys of each non-empty dict, and return the content of each dict."""
         lines = self.types if in_record else self.keys
         if table.names:
@@ -185,24 +187,28 @@ class _Columns:
                 if mapping
             ]
         else:
-            raise IrregularError
-        return self._fields(table, paths, ancestor_ids, in_record)
+            raise NotColumnarError
+        return self._read_fields(table, paths, ancestor_ids, in_record)
 
-    def _fields(self, table: Table, paths: list[str], ancestor_ids: tuple[set[int], ...], in_record: bool) -> list[Any]:
+    def _read_fields(
+        self, table: DictTable, paths: list[str], ancestor_ids: tuple[set[int], ...], in_record: bool
+    ) -> list[Any]:
         """Return a copy of each dict in a table, with its values replaced by their content."""
         rows = list(map(dict.copy, table.dicts))
         for keys, values in table.columns():
             classes = set(map(type, values))
             # Scalars and lists of scalars are their own content, and add no lines.
-            if not (classes <= SCALARS or (classes == {list} and hold_scalars(values))):
-                field_paths = [f"({path}, {key!r})" for path, key in zip(table.beside(paths), keys, strict=True)]
+            if not (classes <= SCALARS or (classes == {list} and hold_only_scalars(values))):
+                field_paths = [
+                    f"({path}, {key!r})" for path, key in zip(table.align_with_column(paths), keys, strict=True)
+                ]
                 contents = self.read(values, field_paths, ancestor_ids, in_record)
-                exhaust(map(setitem, table.beside(rows), keys, contents))
+                exhaust(map(setitem, table.align_with_column(rows), keys, contents))
         return rows
 
-    def _atoms(self, cls: type, values: list[Any], paths: list[str]) -> list[Any]:
-        if cls not in _WRITTEN:
-            return self._distinct(values, paths)
+    def _read_atoms(self, cls: type, values: list[Any], paths: list[str]) -> list[Any]:
+        if cls not in _JSON_ATOMS:
+            return self._read_distinct(values, paths)
         if cls is datetime or cls is time:
             texts = [f"{cls.__name__} {getattr(value.tzinfo, 'key', '')} {value.fold}" for value in values]
             self.types += [f"({path}, {text!r})" for path, text in zip(paths, texts, strict=True)]
@@ -211,19 +217,19 @@ class _Columns:
         try:
             contents: list[Any] = from_json(to_json(values))
         except (PydanticSerializationError, ValueError):
-            raise IrregularError from None
+            raise NotColumnarError from None
         return contents
 
-    def _distinct(self, values: list[Any], paths: list[str]) -> list[Any]:
+    def _read_distinct(self, values: list[Any], paths: list[str]) -> list[Any]:
         """Read a column of other immutable values, such as enum members, reading each distinct object once."""
-        reader, ids = Content(is_portable=True), list(map(address, values))
+        reader, ids = ContentReader(is_portable=True), list(map(object_id, values))
         contents = {object_id: reader.read(value) for object_id, value in dict(zip(ids, values, strict=True)).items()}
         # The result for such a value depends on `is_portable`, which this class does not know.
         if reader.has_legacy_digest:
-            raise IrregularError
+            raise NotColumnarError
         # The value of an enum member can have parts of its own, whose facts would need their real paths.
         if len(reader.types) != len(contents) or reader.keys or reader.live:
-            raise IrregularError
+            raise NotColumnarError
         texts = {object_id: repr(text) for object_id, (_, text) in zip(contents, reader.types, strict=True)}
         self.types += [f"({path}, {texts[object_id]})" for path, object_id in zip(paths, ids, strict=True)]
         self.has_secret |= reader.has_secret
@@ -231,11 +237,11 @@ class _Columns:
 
 
 def _sorted_members(sets: list[Any]) -> list[Any]:
-    """Return the members of each set of scalars as a list, sorted by their JSON as `Content` sorts them."""
-    members, sizes = flat(sets), list(map(len, sets))
+    """Return the members of each set of scalars as a list, sorted by their JSON as `ContentReader` sorts them."""
+    members, sizes = flatten(sets), list(map(len, sets))
     texts = json.dumps(members, separators=("\n", ":"))[1:-1].split("\n")  # JSON escapes line breaks
-    pairs = columns.regrouped(zip(texts, members, strict=False), sizes)
-    return columns.regrouped(map(itemgetter(1), flat(map(partial(sorted, key=itemgetter(0)), pairs))), sizes)
+    pairs = columns.unflatten(zip(texts, members, strict=False), sizes)
+    return columns.unflatten(map(itemgetter(1), flatten(map(partial(sorted, key=itemgetter(0)), pairs))), sizes)
 
 
 def _lines(paths: list[str], text: str) -> list[str]:

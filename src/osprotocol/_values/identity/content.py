@@ -1,6 +1,6 @@
 """Reduces any Python value to its *content*: JSON data that is the same for equal values in every process.
 
-A replay recognizes a call by a digest of its arguments, which can be any objects. `Content` converts them without
+A replay recognizes a call by a digest of its arguments, which can be any objects. `ContentReader` converts them without
 consuming or changing them. It also collects what the JSON data leaves out, such as classes and time zones, which goes
 into separate digests. Journals have all of these digests, so the output for a given value must not change.
 
@@ -24,16 +24,16 @@ from pydantic_core import PydanticSerializationError, from_json, to_json
 from osprotocol._compat import NEWER_OPTIONS
 from osprotocol._foundation import limits
 from osprotocol._values.identity import array_content
-from osprotocol._values.identity.array_cells import cells_in, without_unit, zone_of
-from osprotocol._values.inspection.columns import MANY, address
-from osprotocol._values.inspection.kinds import LIVE, SCALARS, fields_of, kind_of, kind_of_class
+from osprotocol._values.identity.array_cells import portable_parts, time_digests, zone_name_of
+from osprotocol._values.inspection.columns import MIN_BULK_ITEMS, object_id
+from osprotocol._values.inspection.kinds import LIVE_KINDS, SCALARS, fields_of, kind_of, kind_of_class
 from osprotocol._values.json import digest
 from osprotocol.documents import Document
 
 Path: TypeAlias = "tuple[Path, str | int] | None"
 """Where a part is, as a linked list: the path of its container, and its key or index there. None is the root."""
 
-_LIVE = "<live>"
+_LIVE_PLACEHOLDER = "<live>"
 """The content of every live value, so that such values do not affect a digest."""
 NEWER_FIELDS: dict[tuple[str, str], tuple[str, ...]] = {
     ("osprotocol.protocol.run", "RunOptions"): tuple(NEWER_OPTIONS),
@@ -51,10 +51,10 @@ _SCALARS_PER_PART = 50
 
 
 class TooLargeError(Exception):
-    """A value has more parts than the limit of the `Content` that reads it."""
+    """A value has more parts than the limit of the `ContentReader` that reads it."""
 
 
-class Content:
+class ContentReader:
     """Converts values to JSON data, and collects what that data leaves out. The attributes accumulate over all reads.
 
     Args:
@@ -68,28 +68,28 @@ class Content:
         keys: (path, sorted keys) for each non-empty mapping outside a record. Those inside a record go to `types`.
         live: (path, value) for each live part.
         private: (path, attributes) for each model with private attributes, which are state and not content.
-        left: how many more parts may be read.
+        parts_left: how many more parts may be read.
         has_array: whether an array or frame was read.
         has_secret: whether a secret such as a `SecretStr` was found. Its real value is never read.
         is_cut: whether a value was too deeply nested to be read to its end.
         has_legacy_digest: whether `is_portable` has changed the result. Release 0.2.0 read every value without it, and
             so recorded another digest.
-        _open: the addresses of the containers that are being read, to detect cycles.
-        _records: how many records enclose the part that is being read.
+        _ancestor_ids: the addresses of the containers that are being read, to detect cycles.
+        _record_depth: how many records enclose the part that is being read.
     """
 
     __slots__ = (
+        "_ancestor_ids",
         "_for_people",
-        "_open",
-        "_records",
+        "_record_depth",
         "has_array",
         "has_legacy_digest",
         "has_secret",
         "is_cut",
         "is_portable",
         "keys",
-        "left",
         "live",
+        "parts_left",
         "private",
         "types",
     )  # fmt: skip
@@ -100,10 +100,10 @@ class Content:
         self.live: list[tuple[Path, Any]] = []
         self.private: list[tuple[Path, dict[str, Any]]] = []
         self.has_array = self.has_secret = self.is_cut = self.has_legacy_digest = False
-        self.left = limit
+        self.parts_left = limit
         self._for_people, self.is_portable = for_people, is_portable
-        self._open: set[int] = set()
-        self._records = 0
+        self._ancestor_ids: set[int] = set()
+        self._record_depth = 0
 
     def read(self, value: Any, path: Path = None) -> Any:
         """Return a value as JSON data, with records as objects, sets as sorted lists and live values as placeholders.
@@ -116,89 +116,89 @@ class Content:
         cls: type = type(value)
         if cls in SCALARS:
             return value
-        self._count(1)
+        self._charge(1)
         if cls is list and SCALARS.issuperset(map(type, value)):
-            self._count(len(value) / _SCALARS_PER_PART)
+            self._charge(len(value) / _SCALARS_PER_PART)
             return value
         kind = kind_of_class(cls)
         if kind == "atom":
-            return self._atom(value, path)
-        if kind in LIVE:
+            return self._read_atom(value, path)
+        if kind in LIVE_KINDS:
             self.live.append((path, value))
-            return f"<{cls.__module__}.{cls.__qualname__}>" if self._for_people else _LIVE
-        value_address = address(value)
-        if value_address in self._open or len(self._open) > 2 * limits.JSON_DEPTH:
-            self.is_cut |= value_address not in self._open  # a cycle leaves nothing unread
+            return f"<{cls.__module__}.{cls.__qualname__}>" if self._for_people else _LIVE_PLACEHOLDER
+        value_address = object_id(value)
+        if value_address in self._ancestor_ids or len(self._ancestor_ids) > 2 * limits.JSON_DEPTH:
+            self.is_cut |= value_address not in self._ancestor_ids  # a cycle leaves nothing unread
             return "…"
         if cls is not list and cls is not dict:
-            self.types.append((path, cls.__name__ if kind == "record" else _type_of(value)))
-        self._open.add(value_address)
+            self.types.append((path, cls.__name__ if kind == "record" else _describe_type(value)))
+        self._ancestor_ids.add(value_address)
         try:
-            return _READERS[kind](self, value, path)
+            return _READER_BY_KIND[kind](self, value, path)
         finally:
-            self._open.remove(value_address)
+            self._ancestor_ids.remove(value_address)
 
-    def _count(self, parts: float) -> None:
+    def _charge(self, parts: float) -> None:
         """Charge some parts to the limit, and raise `TooLargeError` if it is exceeded."""
-        self.left -= parts
-        if self.left < 0:
+        self.parts_left -= parts
+        if self.parts_left < 0:
             raise TooLargeError
 
-    def _sequence(self, items: Any, path: Path) -> list[Any]:
-        self._count(len(items) / _SCALARS_PER_PART)
+    def _read_sequence(self, items: Any, path: Path) -> list[Any]:
+        self._charge(len(items) / _SCALARS_PER_PART)
         if SCALARS.issuperset(map(type, items)):
             return list(items)
-        return self._items(items, range(len(items)), path)
+        return self._read_items(items, range(len(items)), path)
 
-    def _items(self, items: Any, keys: Any, path: Path) -> list[Any]:
+    def _read_items(self, items: Any, keys: Any, path: Path) -> list[Any]:
         """Return the content of each item of a container. `keys` has the index or key of each, for its path.
 
         `WholeContent` overrides this to read long containers faster.
         """
         return [self.read(item, (path, key)) for item, key in zip(items, keys, strict=False)]
 
-    def _set(self, items: Any, path: Path) -> list[Any]:
-        self._count(len(items))
+    def _read_set(self, items: Any, path: Path) -> list[Any]:
+        self._charge(len(items))
         return sorted(
             (self.read(item, (path, "")) for item in items), key=lambda member: json.dumps(member, sort_keys=True)
         )
 
-    def _mapping(self, mapping: Any, path: Path) -> dict[str, Any]:
-        self._count(len(mapping) / _SCALARS_PER_PART)
+    def _read_mapping(self, mapping: Any, path: Path) -> dict[str, Any]:
+        self._charge(len(mapping) / _SCALARS_PER_PART)
         content: dict[str, Any] = {}
         # A long dict with string keys takes a faster path to the same result.
-        if type(mapping) is dict and len(mapping) >= MANY and {str}.issuperset(map(type, mapping)):
+        if type(mapping) is dict and len(mapping) >= MIN_BULK_ITEMS and {str}.issuperset(map(type, mapping)):
             content = mapping.copy()
             if not SCALARS.issuperset(map(type, content.values())):
-                content = dict(zip(content, self._items(content.values(), content, path), strict=True))
+                content = dict(zip(content, self._read_items(content.values(), content, path), strict=True))
         else:
             for key, child in mapping.items():
-                name = key if type(key) is str else self._key(key, path)
+                name = key if type(key) is str else self._read_key(key, path)
                 while name in content:  # keys such as 1 and "1" would collide
                     name += "+"
                 content[name] = child if type(child) in SCALARS else self.read(child, (path, name))
         if content:
-            (self.types if self._records else self.keys).append((path, repr(sorted(content))))
+            (self.types if self._record_depth else self.keys).append((path, repr(sorted(content))))
         return content
 
-    def _key(self, key: Any, path: Path) -> str:
+    def _read_key(self, key: Any, path: Path) -> str:
         """Return the text for a mapping's key that is not a `str`, and record the key's class in `types`."""
         self.types.append((path, f"key {type(key).__name__}"))
         content = self.read(key, (path, ""))
         if self.is_portable and type(key).__module__ == "ipaddress":
             return str(content)
-        return str(key) if kind_of(key) == "atom" else as_json(content).decode("utf-8", "surrogatepass")
+        return str(key) if kind_of(key) == "atom" else canonical_json(content).decode("utf-8", "surrogatepass")
 
-    def _record(self, record: Any, path: Path) -> dict[str, Any]:
+    def _read_record(self, record: Any, path: Path) -> dict[str, Any]:
         fields, cls = fields_of(record), type(record)
         for name in NEWER_FIELDS.get((cls.__module__, cls.__name__), ()):
             if fields.get(name) in (None, ()):
                 fields.pop(name, None)
-        self._records += 1
+        self._record_depth += 1
         content = {
             name: field if type(field) in SCALARS else self.read(field, (path, name)) for name, field in fields.items()
         }
-        self._records -= 1
+        self._record_depth -= 1
         if isinstance(record, BaseModel):
             if record.__pydantic_private__:
                 self.private.append((path, record.__pydantic_private__))
@@ -208,32 +208,32 @@ class Content:
             self.types += [((path, name), "set") for name in set_fields if not declared[name].is_required()]
         return content
 
-    def _buffer(self, buffer: Any, path: Path) -> Any:
-        return _bytes(bytes(buffer))
+    def _read_buffer(self, buffer: Any, path: Path) -> Any:
+        return _bytes_content(bytes(buffer))
 
-    def _array(self, array: Any, path: Path) -> Any:
+    def _read_array(self, array: Any, path: Path) -> Any:
         """Return a text with the digest of an array or frame; for people, with its class and shape."""
         if self._for_people:
             return f"<{type(array).__name__} of shape {array.shape if hasattr(array, 'shape') else (len(array),)}>"
         self.has_array = True
-        if self.is_portable and (parts := cells_in(array)) is not None:
+        if self.is_portable and (parts := portable_parts(array)) is not None:
             self.has_legacy_digest = True
             self.types[-1] = (path, "cells")  # replaces the class, which `read` has just recorded
         else:
             element_type, parts = array_content.parts_of(array)
             self.types.append((path, element_type))
-        return f"<array {digest(as_json(self._sequence(parts, path)))}>"
+        return f"<array {digest(canonical_json(self._read_sequence(parts, path)))}>"
 
-    def _atom(self, atom: Any, path: Path) -> Any:
-        self.types.append((path, _type_of(atom)))
+    def _read_atom(self, atom: Any, path: Path) -> Any:
+        self.types.append((path, _describe_type(atom)))
         library = type(atom).__module__.partition(".")[0]
         if isinstance(atom, Enum):
-            return self.read(atom.value, path) if kind_of(atom.value) not in LIVE else atom.name
+            return self.read(atom.value, path) if kind_of(atom.value) not in LIVE_KINDS else atom.name
         if isinstance(atom, bytes):
-            return _bytes(atom)
+            return _bytes_content(atom)
         if isinstance(atom, Document):
             return repr(atom)  # the repr of a file includes the digest of its content
-        if self.is_portable and (portable := _portable(atom, library)) is not None:
+        if self.is_portable and (portable := _portable_text(atom, library)) is not None:
             self.has_legacy_digest = True
             self.types[-1] = (path, type(atom).__name__)
             return portable
@@ -251,29 +251,29 @@ class Content:
             return type(atom).__name__ if " at 0x" in text else text
 
 
-_READERS = {
-    "sequence": Content._sequence,
-    "set": Content._set,
-    "mapping": Content._mapping,
-    "record": Content._record,
-    "buffer": Content._buffer,
-    "array": Content._array,
+_READER_BY_KIND = {
+    "sequence": ContentReader._read_sequence,
+    "set": ContentReader._read_set,
+    "mapping": ContentReader._read_mapping,
+    "record": ContentReader._read_record,
+    "buffer": ContentReader._read_buffer,
+    "array": ContentReader._read_array,
 }
 
 
-def _portable(atom: Any, library: str) -> str | None:
+def _portable_text(atom: Any, library: str) -> str | None:
     """Return a version-independent text for an atom whose usual text or type depends on a version; otherwise None."""
     if library == "ipaddress" and (match := _MAPPED_ADDRESS.search(str(atom))):  # older Pythons use hex
         number = int.from_bytes(map(int, match.groups()))
         return _MAPPED_ADDRESS.sub(f"{number >> 16:x}:{number & 0xFFFF:x}", str(atom))
-    if library == "pandas" and (zone := zone_of(getattr(atom, "tzinfo", None))):
+    if library == "pandas" and (zone := zone_name_of(getattr(atom, "tzinfo", None))):
         return f"{atom} {zone}"
     if library == "numpy" and type(atom).__name__ in ("datetime64", "timedelta64"):
-        return " ".join(without_unit(atom))
+        return " ".join(time_digests(atom))
     return None
 
 
-def _type_of(value: Any) -> str:
+def _describe_type(value: Any) -> str:
     """Describe a value's class, together with any detail that affects its behavior but is not in its JSON."""
     name = type(value).__name__
     if isinstance(value, datetime | time):
@@ -291,7 +291,7 @@ def _type_of(value: Any) -> str:
     return f"{name} {value.typecode}" if name == "array" and kind_of(value) == "buffer" else name
 
 
-def _bytes(data: bytes) -> str:
+def _bytes_content(data: bytes) -> str:
     """Return bytes as text if they are UTF-8, and otherwise a text with their digest."""
     try:
         return data.decode()
@@ -299,12 +299,12 @@ def _bytes(data: bytes) -> str:
         return f"<bytes {digest(data)}>"
 
 
-def plain(value: Any) -> Any:
+def display_data(value: Any) -> Any:
     """Return any value as JSON data for display. Live values and arrays are described instead of included."""
-    return Content(for_people=True).read(value)
+    return ContentReader(for_people=True).read(value)
 
 
-def as_json(content: Any) -> bytes:
+def canonical_json(content: Any) -> bytes:
     """Serialize JSON data canonically, with sorted keys and no spaces, so that equal data has equal bytes."""
     # A faster encoder, which writes these values the same way.
     if type(content) is int or (type(content) is str and content.isascii()):
@@ -317,4 +317,4 @@ def canonical(value: Any) -> bytes:
 
     Classes are ignored, so a tuple equals a list with the same items, and all live values are equal.
     """
-    return as_json(Content().read(value))
+    return canonical_json(ContentReader().read(value))

@@ -2,10 +2,10 @@
 
 A step gets copies of its arguments, because a replay would not repeat its changes to the originals. `copy.deepcopy`
 would fail on locks and duplicate clients. `inspection/kinds.py` says what is data: containers, *records* (models,
-dataclasses and the like), buffers and arrays are copied, while immutable *atoms* and `LIVE` objects are shared.
+dataclasses and the like), buffers and arrays are copied, while immutable *atoms* and `LIVE_KINDS` objects are shared.
 
-For speed, containers with at least `MANY` items are copied by *columns*: all values of one class together, with
-compiled functions like `map`. Both ways must have the same result.
+For speed, containers with at least `MIN_BULK_ITEMS` items are copied by *columns*: all values of one class together,
+with compiled functions like `map`. Both ways must have the same result.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ from pydantic import BaseModel
 
 from osprotocol._values.identity import array_content
 from osprotocol._values.inspection import columns
-from osprotocol._values.inspection.columns import DICT_OF, EXTRA_OF, FIELDS_SET_OF, MANY, address, exhaust
+from osprotocol._values.inspection.columns import DICT_OF, EXTRA_OF, FIELDS_SET_OF, MIN_BULK_ITEMS, exhaust, object_id
 from osprotocol._values.inspection.kinds import (
-    LIVE,
+    LIVE_KINDS,
     SCALARS,
     attributes_of,
     kind_of,
@@ -36,7 +36,7 @@ from osprotocol._values.inspection.kinds import (
     set_attribute,
 )
 
-_OWN_WAYS = ("__copy__", "__getattribute__", "__getstate__", "__reduce__", "__reduce_ex__", "__setstate__")
+_COPY_HOOKS = ("__copy__", "__getattribute__", "__getstate__", "__reduce__", "__reduce_ex__", "__setstate__")
 """The methods with which a class can change how its instances are copied."""
 
 
@@ -44,14 +44,14 @@ class Copier:
     """Copies values, and preserves shared references and cycles across all the values that it copies.
 
     Attributes:
-        _made: the copy of each object so far, by the address of the original.
+        _copy_by_address: the copy of each object so far, by the address of the original.
         _originals: the objects that were copied. Keeping them alive prevents their addresses from being reused.
     """
 
-    __slots__ = ("_made", "_originals")
+    __slots__ = ("_copy_by_address", "_originals")
 
     def __init__(self) -> None:
-        self._made: dict[int, Any] = {}
+        self._copy_by_address: dict[int, Any] = {}
         self._originals: list[Any] = []
 
     def copy(self, value: Any) -> Any:
@@ -62,53 +62,53 @@ class Copier:
         cls: type = type(value)
         if cls in SCALARS:
             return value
-        if address(value) in self._made:
-            return self._made[address(value)]
+        if object_id(value) in self._copy_by_address:
+            return self._copy_by_address[object_id(value)]
         if cls is list:
             # A container is remembered before it is filled, because its items may refer to it.
-            clone = self._note(value, [])
+            clone = self._remember(value, [])
             if SCALARS.issuperset(map(type, value)):
                 clone += value
             else:
-                clone += map(self.copy, value) if len(value) < MANY else self._all(value)
+                clone += map(self.copy, value) if len(value) < MIN_BULK_ITEMS else self._copy_column(value)
             return clone
-        if cls is dict and len(value) >= MANY:
-            clone = self._note(value, value.copy())
-            self._copy_values(columns.Table([clone]))
+        if cls is dict and len(value) >= MIN_BULK_ITEMS:
+            clone = self._remember(value, value.copy())
+            self._copy_values(columns.DictTable([clone]))
             return clone
         if cls is dict:
-            clone = self._note(value, {})
+            clone = self._remember(value, {})
             clone.update({key: item if type(item) in SCALARS else self.copy(item) for key, item in value.items()})
             return clone
         kind = kind_of_class(cls)
         if kind == "record" and issubclass(cls, BaseModel):
-            return self._model(value)
-        if kind == "atom" or kind in LIVE:
+            return self._copy_model(value)
+        if kind == "atom" or kind in LIVE_KINDS:
             return value
         if kind == "array":
-            return self._note(value, array_content.copy_of(value, self.copy))
+            return self._remember(value, array_content.copy_of(value, self.copy))
         if isinstance(value, tuple | memoryview | MappingProxyType | MappingView):
-            return self._note(value, self._rebuilt(value))
-        return self._refilled(value, self._note(value, _shallow(value)))
+            return self._remember(value, self._rebuild(value))
+        return self._refill(value, self._remember(value, _shallow_copy(value)))
 
-    def _note(self, original: Any, clone: Any) -> Any:
+    def _remember(self, original: Any, clone: Any) -> Any:
         """Remember the copy of an object, and return that copy."""
-        self._made[address(original)] = clone
+        self._copy_by_address[object_id(original)] = clone
         self._originals.append(original)
         return clone
 
-    def _all(self, values: list[Any]) -> list[Any]:
+    def _copy_column(self, values: list[Any]) -> list[Any]:
         """Copy a column of values, with the garbage collector paused. The result may be `values` itself."""
-        return columns.without_collections(columns.by_class, self._of_class, values)
+        return columns.with_gc_paused(columns.map_by_class, self._copy_same_class, values)
 
-    def _of_class(self, cls: type, values: list[Any]) -> list[Any]:
+    def _copy_same_class(self, cls: type, values: list[Any]) -> list[Any]:
         """Copy values that all have the class `cls`. Many lists, dicts, sets or plain records are copied together."""
         kind = kind_of_class(cls)
-        if kind == "atom" or kind in LIVE:
+        if kind == "atom" or kind in LIVE_KINDS:
             return values
-        if len(values) < MANY or not (cls in (list, dict, set) or _are_plain_records(cls, values)):
-            return self._tuples(values) if cls is tuple else list(map(self.copy, values))
-        ids, copy_by_address = list(map(address, values)), self._made
+        if len(values) < MIN_BULK_ITEMS or not (cls in (list, dict, set) or _are_plain_records(cls, values)):
+            return self._copy_tuples(values) if cls is tuple else list(map(self.copy, values))
+        ids, copy_by_address = list(map(object_id, values)), self._copy_by_address
         # Some values occur twice or were copied before. Copy each of the others once, and then look all of them up.
         if len(set(ids)) < len(ids) or not copy_by_address.keys().isdisjoint(ids):
             uncopied = {
@@ -116,7 +116,7 @@ class Copier:
                 for object_id, value in zip(ids, values, strict=True)
                 if object_id not in copy_by_address
             }
-            self._of_class(cls, list(uncopied.values()))
+            self._copy_same_class(cls, list(uncopied.values()))
             return list(map(copy_by_address.__getitem__, ids))
         # Make shallow copies and remember them first, because their parts may refer to them. Then copy the parts.
         clones = list(map(cls.copy, values)) if kind != "record" else _shallow_records(cls, values)  # type: ignore[attr-defined]
@@ -125,44 +125,44 @@ class Copier:
         # A class without a `__dictoffset__` has slots instead of a `__dict__`.
         if kind == "record" and not cls.__dictoffset__:
             for slot in fields(cls):
-                slot_values = self._all(list(map(attrgetter(slot.name), values)))
+                slot_values = self._copy_column(list(map(attrgetter(slot.name), values)))
                 exhaust(map(object.__setattr__, clones, repeat(slot.name), slot_values))
         elif kind in ("mapping", "record"):
             dicts = clones if cls is dict else list(map(DICT_OF, clones))
-            self._copy_values(columns.Table(dicts, of_records=cls is not dict))
+            self._copy_values(columns.DictTable(dicts, of_records=cls is not dict))
             if issubclass(cls, BaseModel) and (extras := list(filter(None, map(EXTRA_OF, clones)))):
-                self._copy_values(columns.Table(extras))
-        elif cls is list and not columns.hold_scalars(clones):
-            lists = columns.regrouped(self._all(columns.flat(clones)), map(len, clones))
+                self._copy_values(columns.DictTable(extras))
+        elif cls is list and not columns.hold_only_scalars(clones):
+            lists = columns.unflatten(self._copy_column(columns.flatten(clones)), map(len, clones))
             exhaust(map(setitem, clones, repeat(slice(None)), lists))
         return clones
 
-    def _tuples(self, values: list[Any]) -> list[Any]:
+    def _copy_tuples(self, values: list[Any]) -> list[Any]:
         """Copy a column of tuples. If all of them hold only scalars, they need no copies."""
-        return values if columns.hold_scalars(values) else list(map(self.copy, values))
+        return values if columns.hold_only_scalars(values) else list(map(self.copy, values))
 
-    def _copy_values(self, table: columns.Table) -> None:
+    def _copy_values(self, table: columns.DictTable) -> None:
         """Replace the values in a table's dicts, which are shallow copies, with copies of those values."""
         for keys, values in table.columns():
             if not SCALARS.issuperset(map(type, values)):
-                copies = self._all(values)
+                copies = self._copy_column(values)
                 if copies is not values:
-                    exhaust(map(setitem, table.beside(table.dicts), keys, copies))
+                    exhaust(map(setitem, table.align_with_column(table.dicts), keys, copies))
 
-    def _model(self, model: BaseModel) -> BaseModel:
-        clone: BaseModel = self._note(model, model.__copy__())
+    def _copy_model(self, model: BaseModel) -> BaseModel:
+        clone: BaseModel = self._remember(model, model.__copy__())
         for parts in (clone.__dict__, clone.__pydantic_extra__, clone.__pydantic_private__):
             if parts:
                 parts.update({name: self.copy(part) for name, part in parts.items() if type(part) not in SCALARS})
         return clone
 
-    def _rebuilt(self, value: Any) -> Any:
+    def _rebuild(self, value: Any) -> Any:
         """Copy a tuple, a memoryview, a mapping proxy or a dict view, which cannot be filled after it is created."""
         if isinstance(value, tuple):
             items = [self.copy(item) for item in value]
             if all(new is old for new, old in zip(items, value, strict=True)):
                 return value
-            return self._refilled(value, tuple.__new__(type(value), items))
+            return self._refill(value, tuple.__new__(type(value), items))
         if isinstance(value, memoryview):
             return value if value.readonly or not value.nbytes else _copy_of_view(value)
         if isinstance(value, MappingProxyType):
@@ -173,7 +173,7 @@ class Copier:
             return mapping(enumerate(map(self.copy, value))).values()
         return self.copy(mapping(value)).items() if isinstance(value, ItemsView) else mapping.fromkeys(value).keys()
 
-    def _refilled(self, value: Any, clone: Any) -> Any:
+    def _refill(self, value: Any, clone: Any) -> Any:
         """Replace the items and attributes of a shallow copy with copies, and return the shallow copy.
 
         The methods of its class are bypassed, because they may reject or record changes.
@@ -200,15 +200,15 @@ def _are_plain_records(cls: Any, records: list[Any]) -> bool:
     if kind_of_class(cls) != "record" or cls.__new__ is not object.__new__:
         return False
     if issubclass(cls, BaseModel):
-        return cls.__copy__ is BaseModel.__copy__ and not columns.have_private(records)
-    if _has_own_way(cls) or cls in copyreg.dispatch_table:
+        return cls.__copy__ is BaseModel.__copy__ and not columns.have_private_attributes(records)
+    if _needs_generic_copy(cls) or cls in copyreg.dispatch_table:
         return False
     slots = () if cls.__dictoffset__ else fields(cls)
     return all(all(map(hasattr, records, repeat(slot.name))) for slot in slots)
 
 
 @lru_cache(maxsize=1_024)
-def _has_own_way(cls: Any) -> bool:
+def _needs_generic_copy(cls: Any) -> bool:
     """Return whether a class is not a dataclass, customizes copying, or has slots other than those of its fields.
 
     A class with a `__dict__` must have no slots at all. Methods that `dataclasses` generates do not count.
@@ -216,7 +216,7 @@ def _has_own_way(cls: Any) -> bool:
     if not hasattr(cls, "__dataclass_fields__"):
         return True
     bases = [vars(base) for base in cls.__mro__[:-1]]
-    methods = [base[name] for base in bases for name in _OWN_WAYS if name in base]
+    methods = [base[name] for base in bases for name in _COPY_HOOKS if name in base]
     slots = {name for base in bases for name, member in base.items() if type(member) is MemberDescriptorType}
     expected_slots = set() if cls.__dictoffset__ else {field.name for field in fields(cls)}
     return slots != expected_slots or any(getattr(method, "__module__", None) != "dataclasses" for method in methods)
@@ -241,7 +241,7 @@ def _copy_of_view(view: memoryview) -> memoryview:
     return memoryview(bytearray(view.tobytes())).cast(view.format[-1], view.shape)  # type: ignore[call-overload,no-any-return]
 
 
-def _shallow(value: Any) -> Any:
+def _shallow_copy(value: Any) -> Any:
     """Return a shallow copy, even of a container subclass for which `copy.copy` fails."""
     try:
         return copy.copy(value)

@@ -3,8 +3,8 @@
 Without this, equal inputs would have different JSON and digests. Pydantic and string formatting iterate over sets
 themselves, so `with_sorted_sets` hands them *stand-ins*: instances of set subclasses that iterate in sorted order.
 
-Releases up to 0.3.0 did not sort. To recognize the runs that they started, `unsorted` and `Reordered` reproduce the
-JSON that those releases would have written.
+Releases up to 0.3.0 did not sort. To recognize the runs that they started, `call_without_sorting` and `ReorderedJson`
+reproduce the JSON that those releases would have written.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from osprotocol._values.inspection.traversal import classes_in
 T = TypeVar("T")
 SETS: Final = frozenset((set, frozenset))
 _is_sorting = ContextVar("osprotocol_sorts_sets", default=True)
-"""False inside a call of `unsorted`."""
+"""False inside a call of `call_without_sorting`."""
 
 
 def in_order(items: Iterable[T]) -> Iterable[T]:
@@ -32,17 +32,17 @@ def in_order(items: Iterable[T]) -> Iterable[T]:
     if not isinstance(items, set | frozenset):
         return items
     members: list[Any] = list(items)
-    return sorted(members) if set(map(type, members)) in ({str}, {int}) else sorted(members, key=_rank)
+    return sorted(members) if set(map(type, members)) in ({str}, {int}) else sorted(members, key=_sort_key)
 
 
-def _rank(member: Any) -> tuple[Any, ...]:
+def _sort_key(member: Any) -> tuple[Any, ...]:
     """Return a sort key for members of mixed classes: numbers, strings, tuples, and then others by content."""
     if isinstance(member, int | float | str):
         return isinstance(member, str), member
-    return (2, *map(_rank, member)) if isinstance(member, tuple) else (3, canonical(member), type(member).__name__)
+    return (2, *map(_sort_key, member)) if isinstance(member, tuple) else (3, canonical(member), type(member).__name__)
 
 
-class _InOrder:
+class _SortedSetMixin:
     """A mixin that makes a set iterate and print in sorted order.
 
     To pydantic the stand-in is still a set, so a union chooses the same member for it.
@@ -65,7 +65,7 @@ class _InOrder:
         return ("{%s}" if isinstance(self, set) else "frozenset({%s})") % ", ".join(map(repr, self))
 
 
-_IN_ORDER: Final[dict[type, Any]] = {cls: type(cls.__name__, (_InOrder, cls), {}) for cls in SETS}
+_STAND_IN_CLASSES: Final[dict[type, Any]] = {cls: type(cls.__name__, (_SortedSetMixin, cls), {}) for cls in SETS}
 """The stand-in classes for `set` and `frozenset`, which have the same names as those."""
 
 
@@ -73,7 +73,7 @@ def with_sorted_sets(value: Any, *, in_records: bool = True) -> Any:
     """Return a version of a value whose sets iterate in sorted order, to validate, write or print.
 
     The value is not changed: each container that holds a set is copied. With ``in_records=False``, the sets inside
-    models and dataclasses are left alone. Inside `unsorted`, the value itself is returned.
+    models and dataclasses are left alone. Inside `call_without_sorting`, the value itself is returned.
     """
     # Each entry has the original, which keeps its id from being reused, and then its replacement.
     result_by_id: dict[int, tuple[Any, Any]] = {}
@@ -104,7 +104,7 @@ def _stand_in(value: Any, visit: Callable[[Any], Any], in_records: bool) -> Any:
     if isinstance(value, tuple):
         return tuple.__new__(cls, parts.values())
     if cls in SETS:
-        replacement = _IN_ORDER[cls](value)
+        replacement = _STAND_IN_CLASSES[cls](value)
         replacement.members, replacement.original = list(parts.values()), value
         return replacement
     replacement = copy(value)
@@ -115,28 +115,28 @@ def _stand_in(value: Any, visit: Callable[[Any], Any], in_records: bool) -> Any:
 
 def is_stand_in(cls: type) -> bool:
     """Return whether a class is that of a stand-in set. The `copy` method of such a set returns an ordinary one."""
-    return issubclass(cls, _InOrder)
+    return issubclass(cls, _SortedSetMixin)
 
 
-def unsorted(function: Callable[..., T], *arguments: Any) -> T:
+def call_without_sorting(function: Callable[..., T], *arguments: Any) -> T:
     """Call a function with sorting turned off, so that it writes sets as releases up to 0.3.0 did."""
     context = copy_context()
     context.run(_is_sorting.set, False)
     return context.run(function, *arguments)
 
 
-class Reordered(bytes):
+class ReorderedJson(bytes):
     """The JSON of an input whose sets were put in a different order by sorting.
 
     Attributes:
-        former: the JSON without sorting, which a run or digest from a release up to 0.3.0 may have.
+        unsorted_json: the JSON without sorting, which a run or digest from a release up to 0.3.0 may have.
     """
 
-    former: bytes
+    unsorted_json: bytes
 
 
-def with_former(data: bytes, dump: Callable[[Any], tuple[bytes, Any]], value: Any) -> bytes:
-    """Return `data` as a `Reordered` if the value's JSON is different without sorting, and otherwise unchanged.
+def with_unsorted_json(data: bytes, dump: Callable[[Any], tuple[bytes, Any]], value: Any) -> bytes:
+    """Return `data` as a `ReorderedJson` if the value's JSON is different without sorting, and otherwise unchanged.
 
     Args:
         data: the value's JSON with sorted sets.
@@ -144,12 +144,12 @@ def with_former(data: bytes, dump: Callable[[Any], tuple[bytes, Any]], value: An
         value: the input.
     """
     # `dump` calls this function again, and the first test ends that recursion.
-    if _is_sorting.get() and (former := unsorted(dump, value)[0]) != data:
-        data = Reordered(data)
-        data.former = former
+    if _is_sorting.get() and (former := call_without_sorting(dump, value)[0]) != data:
+        data = ReorderedJson(data)
+        data.unsorted_json = former
     return data
 
 
-def former_of(data: bytes) -> bytes:
+def unsorted_json_of(data: bytes) -> bytes:
     """Return an input's JSON as releases up to 0.3.0 would write it in this process."""
-    return data.former if isinstance(data, Reordered) else data
+    return data.unsorted_json if isinstance(data, ReorderedJson) else data

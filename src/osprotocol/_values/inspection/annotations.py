@@ -51,7 +51,7 @@ def parameters_of(function: Callable[..., Any]) -> list[inspect.Parameter]:
         return []
 
 
-def code_of(function: Any) -> Any:
+def underlying_function(function: Any) -> Any:
     """Return the function whose code a call executes, unwrapping decorators, partials, methods and callable objects."""
     while True:
         function = inspect.unwrap(function)
@@ -59,13 +59,13 @@ def code_of(function: Any) -> Any:
             function = function.func
         elif inspect.ismethod(function):
             function = function.__func__
-        elif not inspect.isroutine(function) and isinstance(call_method := _call_of(function), FunctionType):
+        elif not inspect.isroutine(function) and isinstance(call_method := _call_method_of(function), FunctionType):
             function = call_method
         else:
             return function
 
 
-def _call_of(instance: Any) -> Any:
+def _call_method_of(instance: Any) -> Any:
     """Return the ``__call__`` of an object's class; None if it has none, or the object is a class or a mock."""
     is_mock = type(instance).__module__ == "unittest.mock"
     return None if isinstance(instance, type) or is_mock else inspect.getattr_static(type(instance), "__call__", None)
@@ -83,7 +83,7 @@ class Annotations:
     """
 
     def __init__(self, function: Callable[..., Any]) -> None:
-        function = code_of(function)
+        function = underlying_function(function)
         is_function = isinstance(function, FunctionType)
         self._raw: dict[str, Any] = _raw_annotations(function) if is_function else {}
         self._globals: dict[str, Any] = function.__globals__ if is_function else {}
@@ -145,14 +145,14 @@ class Annotations:
     def _import(self, name: str, what: str) -> bool:
         """Add a name that the module binds under ``if TYPE_CHECKING`` to `_locals`. Return whether it exists."""
         try:
-            self._locals |= _for_type_checkers(self._globals, name)
+            self._locals |= _type_checking_binding(self._globals, name)
         except ImportError as error:
             problem = f"its annotation names {name!r}, which cannot be imported: {error}"
             raise WorkflowDefinitionError(what, problem) from None
         return name in self._locals
 
 
-def names_in_fields(annotation: Any) -> dict[str, Any]:
+def type_checking_names_in(annotation: Any) -> dict[str, Any]:
     """Return the namespace that is missing to resolve the fields of all classes in a type, including nested classes.
 
     It has the names that those fields use and that their modules bind only under ``if TYPE_CHECKING``.
@@ -171,7 +171,7 @@ def names_in_fields(annotation: Any) -> dict[str, Any]:
             for name in _words_in(field_annotations):
                 if name not in namespace and name not in value_by_name and not hasattr(builtins, name):
                     with suppress(ImportError):  # code that needs the name reports it as undefined
-                        value_by_name |= _for_type_checkers(namespace, name)
+                        value_by_name |= _type_checking_binding(namespace, name)
                 pending.append(namespace.get(name, value_by_name.get(name)))
             pending += field_annotations
     return value_by_name
@@ -184,20 +184,20 @@ def _words_in(annotations: Iterable[Any]) -> set[str]:
     )
 
 
-def _for_type_checkers(namespace: dict[str, Any], name: str) -> dict[str, Any]:
+def _type_checking_binding(namespace: dict[str, Any], name: str) -> dict[str, Any]:
     """Return ``{name: value}`` for a name that a module binds under ``if TYPE_CHECKING``, or else an empty dict.
 
     `namespace` is the module's globals. If the name is bound by an import, that import is executed.
     """
     source = "".join(linecache.getlines(namespace.get("__file__") or "", namespace))
-    for statement in _guarded_statements(source):
+    for statement in _type_checking_nodes(source):
         if binding := _defined_by(statement, name, namespace.get("__package__")):
             return binding
     return {}
 
 
 @lru_cache(maxsize=16)
-def _guarded_statements(source: str) -> list[ast.AST]:
+def _type_checking_nodes(source: str) -> list[ast.AST]:
     """Return all syntax nodes inside the ``if TYPE_CHECKING`` blocks of a module's source."""
     try:
         nodes = ast.walk(ast.parse(source))

@@ -4,8 +4,8 @@ A *column* is a list of values that have the same role, such as the ``price`` fi
 copies and round-trip checks use columns for long lists, where a Python call for each item would be too slow. That is
 why this module uses `map` and `itertools` instead of loops: it makes a few Python calls per column, and none per item.
 
-Columns are only a fast path. For values that do not fit, code raises `IrregularError`, and the caller handles them item
-by item. ``tests/values/test_columns.py`` checks that both paths agree.
+Columns are only a fast path. For values that do not fit, code raises `NotColumnarError`, and the caller handles them
+item by item. ``tests/values/test_columns.py`` checks that both paths agree.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
 
 T = TypeVar("T")
 
-MANY: Final = 8
+MIN_BULK_ITEMS: Final = 8
 """The number of items from which working by columns is faster than working item by item."""
 DICT_OF: Final = attrgetter("__dict__")
 FIELDS_SET_OF: Final = attrgetter("__pydantic_fields_set__")
@@ -34,11 +34,11 @@ _PRIVATE_OF: Final = attrgetter("__pydantic_private__")
 
 exhaust: Final[Callable[[Iterable[Any]], None]] = deque[Any](maxlen=0).extend
 """Runs an iterator to its end for its side effects, and discards the items."""
-address: Final[Callable[[Any], int]] = object.__hash__
+object_id: Final[Callable[[Any], int]] = object.__hash__
 """Identifies an object as `id` does. Unlike `id`, it does not call the process's audit hooks, which include ours."""
 
 
-class IrregularError(Exception):
+class NotColumnarError(Exception):
     """The values cannot be processed by columns, so the caller must process them item by item.
 
     Either they differ in shape, or they contain something that only the slow path detects or reports in the right
@@ -46,7 +46,7 @@ class IrregularError(Exception):
     """
 
 
-def without_collections(function: Callable[..., T], *arguments: Any) -> T:
+def with_gc_paused(function: Callable[..., T], *arguments: Any) -> T:
     """Call a function with the garbage collector paused, and return its result.
 
     Use this for work that allocates very many objects and leaves no garbage. The allocations would otherwise make the
@@ -61,33 +61,33 @@ def without_collections(function: Callable[..., T], *arguments: Any) -> T:
         gc.enable()
 
 
-def flat(containers: Iterable[Iterable[T]]) -> list[T]:
+def flatten(containers: Iterable[Iterable[T]]) -> list[T]:
     """Return the items of all the containers in one list."""
     items: list[T] = []
     exhaust(map(items.extend, containers))
     return items
 
 
-def hold_scalars(containers: Iterable[Iterable[Any]]) -> bool:
+def hold_only_scalars(containers: Iterable[Iterable[Any]]) -> bool:
     """Return whether the containers hold only JSON scalars. The search stops at the first other item."""
     return SCALARS.issuperset(map(type, chain.from_iterable(containers)))
 
 
-def spread(values: Iterable[T], sizes: Iterable[int]) -> list[T]:
+def repeat_each(values: Iterable[T], sizes: Iterable[int]) -> list[T]:
     """Repeat each value as often as its size says: ``["a", "b"]`` with sizes ``[2, 1]`` becomes ``["a", "a", "b"]``.
 
-    Given a value and a size for each container, the result lines up with the items that `flat` returns.
+    Given a value and a size for each container, the result lines up with the items that `flatten` returns.
     """
-    return flat(map(repeat, values, sizes))
+    return flatten(map(repeat, values, sizes))
 
 
-def regrouped(items: Iterable[T], sizes: Iterable[int]) -> list[list[T]]:
-    """Split items into consecutive lists of the given sizes. This is the inverse of `flat`."""
+def unflatten(items: Iterable[T], sizes: Iterable[int]) -> list[list[T]]:
+    """Split items into consecutive lists of the given sizes. This is the inverse of `flatten`."""
     # All slices share one iterator, so each starts where the previous one ended.
     return list(map(list, map(islice, repeat(iter(items)), sizes)))
 
 
-def by_class(function: Callable[..., list[T]], values: list[Any], *parallel_columns: list[Any]) -> list[T]:
+def map_by_class(function: Callable[..., list[T]], values: list[Any], *parallel_columns: list[Any]) -> list[T]:
     """Call a function once for each class among the values, and return its results in the order of the values.
 
     The call is ``function(cls, values_of_cls, *parallel_items)``, and must return one result for each value.
@@ -106,11 +106,11 @@ def by_class(function: Callable[..., list[T]], values: list[Any], *parallel_colu
     return list(map(next, map(results_by_class.__getitem__, types)))
 
 
-class Table:
+class DictTable:
     """The values of a list of dicts, arranged as columns.
 
-    If there are at least `MANY` dicts and all have the same string keys in the same order, each key has its own column.
-    Otherwise, a single column holds the values of all dicts, one dict after the other.
+    If there are at least `MIN_BULK_ITEMS` dicts and all have the same string keys in the same order, each key has its
+    own column. Otherwise, a single column holds the values of all dicts, one dict after the other.
 
     Args:
         dicts: the rows; there must be at least one.
@@ -126,25 +126,25 @@ class Table:
     __slots__ = ("dicts", "has_text_keys", "keys", "names", "sizes")
 
     def __init__(self, dicts: list[dict[Any, Any]], *, of_records: bool = False) -> None:
-        self.dicts, self.sizes, self.keys = dicts, list(map(len, dicts)), flat(dicts)
+        self.dicts, self.sizes, self.keys = dicts, list(map(len, dicts)), flatten(dicts)
         first_keys, count = list(dicts[0]), len(dicts)
         self.has_text_keys = of_records or {str}.issuperset(map(type, self.keys))
-        is_uniform = count >= MANY and self.sizes.count(len(first_keys)) == count and self.has_text_keys
+        is_uniform = count >= MIN_BULK_ITEMS and self.sizes.count(len(first_keys)) == count and self.has_text_keys
         self.names = first_keys if is_uniform and self.keys == first_keys * count else None
 
     def columns(self) -> list[tuple[list[Any], list[Any]]]:
         """Return each column as two lists of equal length: the key of each value, and the values."""
-        values = flat(map(dict.values, self.dicts))
+        values = flatten(map(dict.values, self.dicts))
         if self.names is None:
             return [(self.keys, values)]
         return [([name] * len(self.dicts), values[offset :: len(self.names)]) for offset, name in enumerate(self.names)]
 
-    def beside(self, per_dict: list[T]) -> list[T]:
+    def align_with_column(self, per_dict: list[T]) -> list[T]:
         """Expand a list with one entry per dict so that it lines up with the values in a column."""
-        return spread(per_dict, self.sizes) if self.names is None else per_dict
+        return repeat_each(per_dict, self.sizes) if self.names is None else per_dict
 
 
-def fields_in(cls: Any, records: list[Any]) -> Table:
+def field_table(cls: Any, records: list[Any]) -> DictTable:
     """Return the fields of models or dataclasses of one class as a table. This is the bulk form of `fields_of`.
 
     Raises:
@@ -152,16 +152,20 @@ def fields_in(cls: Any, records: list[Any]) -> Table:
             something other than its declared and extra fields.
     """
     if issubclass(cls, BaseModel):
-        table = None if have_private(records) else _held(records, list(cls.__pydantic_fields__))
+        table = (
+            None
+            if have_private_attributes(records)
+            else _table_of_instance_dicts(records, list(cls.__pydantic_fields__))
+        )
         if table is None:
-            raise IrregularError
+            raise NotColumnarError
         if any(extras := list(map(EXTRA_OF, records))):
-            return Table([row | extra if extra else row for row, extra in zip(table.dicts, extras, strict=True)])
+            return DictTable([row | extra if extra else row for row, extra in zip(table.dicts, extras, strict=True)])
         return table
     if kind_of_class(cls) != "record" or not hasattr(cls, "__dataclass_fields__"):
-        raise IrregularError
+        raise NotColumnarError
     names, are_in_instance_dict = _dataclass_fields(cls)
-    if are_in_instance_dict and (table := _held(records, names)) is not None:
+    if are_in_instance_dict and (table := _table_of_instance_dicts(records, names)) is not None:
         return table
     # The instance dicts cannot be used, for example because of slots, so read each field as an attribute.
     rows: list[dict[str, Any]] = [{} for _ in records]
@@ -169,18 +173,18 @@ def fields_in(cls: Any, records: list[Any]) -> Table:
         for name in names:
             exhaust(map(setitem, rows, repeat(name), map(attrgetter(name), records)))
     except AttributeError:
-        raise IrregularError from None
-    return Table(rows, of_records=True)
+        raise NotColumnarError from None
+    return DictTable(rows, of_records=True)
 
 
-def _held(records: list[Any], names: list[str]) -> Table | None:
+def _table_of_instance_dicts(records: list[Any], names: list[str]) -> DictTable | None:
     """Return a table of the records' `__dict__`s; None unless each has exactly these fields, in this order."""
-    table = Table(list(map(DICT_OF, records)), of_records=True)
+    table = DictTable(list(map(DICT_OF, records)), of_records=True)
     is_complete = table.sizes.count(len(names)) == len(records)
     return table if table.names == names or (is_complete and table.keys == names * len(records)) else None
 
 
-def have_private(models: Sequence[Any]) -> bool:
+def have_private_attributes(models: Sequence[Any]) -> bool:
     """Return whether any of the pydantic models has private attributes, or was never initialized."""
     try:
         # This raises AttributeError for a model that was never initialized.

@@ -57,7 +57,7 @@ object: an instance of any other class, such as a client or a lock.
 
 SCALARS: Final = frozenset((str, int, float, bool, type(None)))
 """The classes of JSON's own scalars."""
-LIVE: Final = frozenset(("iterator", "callable", "object"))
+LIVE_KINDS: Final = frozenset(("iterator", "callable", "object"))
 """The kinds that are not data: they are never copied, and their content is not known for certain."""
 
 _ATOMS: Final = (
@@ -65,7 +65,7 @@ _ATOMS: Final = (
     *(date, time, timedelta, tzinfo, Decimal, Fraction, PurePath, UUID, UserString, re.Pattern, Document),
 )
 _VIEWS: Final[tuple[type, ...]] = (type({}.keys()), type({}.values()), type({}.items()))
-_BY_BASE: Final[tuple[tuple[Kind, tuple[type, ...]], ...]] = (
+_BASES_BY_KIND: Final[tuple[tuple[Kind, tuple[type, ...]], ...]] = (
     ("atom", _ATOMS),
     ("record", (BaseModel, SimpleNamespace)),
     ("sequence", (list, tuple, deque, UserList, *_VIEWS)),
@@ -76,7 +76,7 @@ _BY_BASE: Final[tuple[tuple[Kind, tuple[type, ...]], ...]] = (
     ("iterator", (Iterator, AsyncIterator, IOBase, CoroutineType)),
 )
 """The base classes of each kind. The first match wins, so an enum member is an atom whatever else it derives from."""
-_BY_LIBRARY: Final[tuple[tuple[Kind, str, str], ...]] = (
+_LIBRARY_CLASSES: Final[tuple[tuple[Kind, str, str], ...]] = (
     ("atom", "numpy", "number bool_ datetime64 dtype"),
     ("atom", "pandas", "Period Interval"),
     ("atom", "pandas.tseries.offsets", "BaseOffset"),
@@ -93,21 +93,21 @@ _BY_LIBRARY: Final[tuple[tuple[Kind, str, str], ...]] = (
     ("array", "pyarrow", "Table RecordBatch Array ChunkedArray"),
 )
 """Classes that are looked up only if their module is loaded, as (kind, module, space-separated class names)."""
-_BASES: tuple[Any, ...] = (OrderedDict, dict, list, deque, set, frozenset, tuple)
-"""The containers that `base_of` returns. `OrderedDict` must come before `dict`, from which it derives."""
-_NO_DATA: Final = {"unittest.mock": ("NonCallableMock",), "numpy": ("memmap",)}
+_CONTAINER_BASES: tuple[Any, ...] = (OrderedDict, dict, list, deque, set, frozenset, tuple)
+"""The containers that `container_base_of` returns. `OrderedDict` must come before `dict`, from which it derives."""
+_NOT_DATA_CLASSES: Final = {"unittest.mock": ("NonCallableMock",), "numpy": ("memmap",)}
 """By module, the classes that only look like iterators or data: a mock has every method, and a memory map is a file."""
 
 
 @lru_cache(maxsize=1_024)
 def kind_of_class(cls: type) -> Kind:
     """Return the kind of a class's instances."""
-    if any(base.__name__ in _NO_DATA.get(base.__module__, ()) for base in cls.__mro__):
+    if any(base.__name__ in _NOT_DATA_CLASSES.get(base.__module__, ()) for base in cls.__mro__):
         return "object"
-    for kind, bases in _BY_BASE:
+    for kind, bases in _BASES_BY_KIND:
         if issubclass(cls, bases):
             return kind
-    for kind, module, names in _BY_LIBRARY:
+    for kind, module, names in _LIBRARY_CLASSES:
         library_classes = (getattr(sys.modules.get(module), name, None) for name in names.split())
         if any(base in cls.__mro__ for base in library_classes):
             return kind
@@ -191,7 +191,7 @@ def _attrs_default(default: Any, record: Any) -> Any:
     return default.factory(record) if default.takes_self else default.factory()
 
 
-_PARTS: Final[dict[Kind, Callable[[Any], Any]]] = {
+_PART_ITERATOR_BY_KIND: Final[dict[Kind, Callable[[Any], Any]]] = {
     "sequence": enumerate,
     "set": enumerate,
     "mapping": lambda mapping: iter(mapping.items()),
@@ -201,7 +201,7 @@ _PARTS: Final[dict[Kind, Callable[[Any], Any]]] = {
 
 def parts_of(value: Any) -> Iterator[tuple[Any, Any]]:
     """Iterate over the parts of a container or record, as (index, key or name, part). Other kinds have no parts."""
-    iterate_parts = _PARTS.get(kind_of(value))
+    iterate_parts = _PART_ITERATOR_BY_KIND.get(kind_of(value))
     return iter(()) if iterate_parts is None else iterate_parts(value)
 
 
@@ -215,9 +215,9 @@ def set_field(record: Any, name: str, part: Any) -> None:
         record.__dict__[name] = part
 
 
-def base_of(cls: type) -> Any:
+def container_base_of(cls: type) -> Any:
     """Return the standard container class, such as `dict` or `deque`, that a class derives from; None if none."""
-    return next((base for base in _BASES if issubclass(cls, base)), None)
+    return next((base for base in _CONTAINER_BASES if issubclass(cls, base)), None)
 
 
 def set_attribute(instance: Any, name: str, value: Any) -> None:

@@ -18,7 +18,7 @@ from typing import Any
 
 from osprotocol._values.inspection.kinds import kind_of
 
-_SOURCES = 64
+_MAX_SOURCES = 64
 """Bounds the search in `sources_of`: how many iterators it collects, and how long a tuple it looks into."""
 
 
@@ -36,7 +36,7 @@ def is_single_use(value: Any) -> bool:
     return not hasattr(type(value), "fetchone") or getattr(value, "description", None) is not None
 
 
-def unread_content(iterator: Any) -> tuple[str | bytes, int] | None:
+def in_memory_content(iterator: Any) -> tuple[str | bytes, int] | None:
     """Return the whole content and the position of an open in-memory stream; None for any other iterator."""
     if isinstance(iterator, BytesIO | StringIO) and not iterator.closed:
         return iterator.getvalue(), iterator.tell()
@@ -50,11 +50,11 @@ def sources_of(iterator: Any) -> list[Any]:
     include an iterator that is only referred to, and it misses a source that is held in a list, for example.
     """
     source_by_id, pending = {id(iterator): iterator}, [iterator]
-    while pending and len(source_by_id) < _SOURCES:
+    while pending and len(source_by_id) < _MAX_SOURCES:
         source = pending.pop()
         for referent in () if isinstance(source, IOBase) else gc.get_referents(source):
             # Look one level deeper into closure cells and short tuples; zip, for example, keeps its sources in a tuple.
-            is_holder = type(referent) is CellType or (type(referent) is tuple and len(referent) < _SOURCES)
+            is_holder = type(referent) is CellType or (type(referent) is tuple and len(referent) < _MAX_SOURCES)
             for candidate in gc.get_referents(referent) if is_holder else (referent,):
                 if id(candidate) not in source_by_id and is_single_use(candidate):
                     source_by_id[id(candidate)] = candidate
@@ -76,18 +76,18 @@ def bookmark(iterator: Any) -> Callable[[], bool]:
 
 def _stream_bookmark(stream: Any) -> Callable[[], bool]:
     try:
-        state = (stream.tell(), _extent(stream)) if stream.seekable() else None
+        state = (stream.tell(), _content_or_size(stream)) if stream.seekable() else None
     except OSError:  # A text file rejects tell() while it is being iterated over.
         state = None
     return partial(_rewind, stream, state)
 
 
-def _extent(stream: Any) -> Any:
+def _content_or_size(stream: Any) -> Any:
     """Return a value that shows whether a stream has been written to.
 
     This is the content of an in-memory stream, the size of any other writable stream, and None for a read-only one.
     """
-    content = unread_content(stream)
+    content = in_memory_content(stream)
     if content is not None or not stream.writable():
         return content and content[0]
     position = stream.tell()
@@ -99,14 +99,14 @@ def _extent(stream: Any) -> Any:
 def _rewind(stream: Any, state: tuple[int, Any] | None) -> bool:
     """Seek a stream back to a saved position, and return whether it is now as it was then.
 
-    `state` is the saved position and `_extent`, or None if those could not be read. If the stream has been written to
-    since, only a `BytesIO` gets its old content back.
+    `state` is the saved position and `_content_or_size`, or None if those could not be read. If the stream has been
+    written to since, only a `BytesIO` gets its old content back.
     """
     if state is None or stream.closed:
         return False
     position, extent = state
     stream.seek(position)
-    if _extent(stream) == extent:
+    if _content_or_size(stream) == extent:
         return True
     if isinstance(stream, BytesIO):
         stream.seek(0)

@@ -16,22 +16,30 @@ from typing import Any, Final
 from pydantic import BaseModel
 
 from osprotocol._foundation import limits
-from osprotocol._values.inspection.columns import DICT_OF, MANY, IrregularError, address, exhaust, fields_in, flat
+from osprotocol._values.inspection.columns import (
+    DICT_OF,
+    MIN_BULK_ITEMS,
+    NotColumnarError,
+    exhaust,
+    field_table,
+    flatten,
+    object_id,
+)
 from osprotocol._values.inspection.kinds import SCALARS, fields_of, kind_of_class
 
-PLAIN: Final = SCALARS | {list, dict}
+JSON_CLASSES: Final = SCALARS | {list, dict}
 """The classes of JSON's own values."""
-_HOLDERS: Final = ("sequence", "set", "mapping", "record")
+_CONTAINER_KINDS: Final = ("sequence", "set", "mapping", "record")
 """The kinds of values that have parts."""
-_LEVELS: Final = 4 * limits.JSON_DEPTH
+_MAX_LEVELS: Final = 4 * limits.JSON_DEPTH
 """The depth at which `levels_of` stops."""
-_PLAIN_LEVELS: Final = 12
+_MAX_FAST_PATH_LEVELS: Final = 12
 """The depth at which `_plain_classes_in` gives up."""
-_PLAIN_PARTS: Final = 50_000
+_MAX_FAST_PATH_PARTS: Final = 50_000
 """The number of parts on one level above which `_plain_classes_in` gives up."""
-_NOT_STRUCTURE: Final = bytes(set(range(256)) - set(b'"[]{}'))
+_NON_STRUCTURAL_BYTES: Final = bytes(set(range(256)) - set(b'"[]{}'))
 """Every byte except quotes, brackets and braces."""
-_AS_LISTS: Final = bytes.maketrans(b"{}", b"[]")
+_BRACES_TO_BRACKETS: Final = bytes.maketrans(b"{}", b"[]")
 """Translates braces to brackets, so that objects and lists count alike."""
 
 
@@ -42,31 +50,31 @@ def levels_of(value: Any) -> Iterator[tuple[list[Any], set[type]]]:
     container that occurs several times is expanded only once, so cycles end.
     """
     level, seen = [value], set[int]()
-    for _ in range(_LEVELS):
+    for _ in range(_MAX_LEVELS):
         classes = set(map(type, level))
         yield level, classes
-        container_classes = [cls for cls in classes - SCALARS if kind_of_class(cls) in _HOLDERS]
+        container_classes = [cls for cls in classes - SCALARS if kind_of_class(cls) in _CONTAINER_KINDS]
         if not container_classes:
             return
         next_level: list[Any] = []
         for cls in container_classes:
             group = level if len(classes) == 1 else [part for part in level if type(part) is cls]
-            ids = set(map(address, group))
+            ids = set(map(object_id, group))
             # Drop the containers that occur twice on this level, or were expanded on an earlier one.
             if len(ids) < len(group) or not seen.isdisjoint(ids):
                 group = list(
                     {
                         part_id: part
-                        for part_id, part in zip(map(address, group), group, strict=True)
+                        for part_id, part in zip(map(object_id, group), group, strict=True)
                         if part_id not in seen
                     }.values()
                 )
             seen |= ids
-            exhaust(map(next_level.extend, _parts(cls, group)))
+            exhaust(map(next_level.extend, _part_groups(cls, group)))
         level = next_level
 
 
-def _parts(cls: type, values: list[Any]) -> Iterable[Iterable[Any]]:
+def _part_groups(cls: type, values: list[Any]) -> Iterable[Iterable[Any]]:
     """Return iterables that together yield all parts of some values of one class."""
     kind = kind_of_class(cls)
     if kind in ("sequence", "set"):
@@ -76,9 +84,9 @@ def _parts(cls: type, values: list[Any]) -> Iterable[Iterable[Any]]:
     if issubclass(cls, BaseModel):
         extras = filter(None, map(getattr, values, repeat("__pydantic_extra__"), repeat(None)))
         return map(dict.values, chain(map(DICT_OF, values), extras))
-    if len(values) >= MANY:
-        with suppress(IrregularError):
-            return map(dict.values, fields_in(cls, values).dicts)
+    if len(values) >= MIN_BULK_ITEMS:
+        with suppress(NotColumnarError):
+            return map(dict.values, field_table(cls, values).dicts)
     return map(dict.values, map(fields_of, values))
 
 
@@ -102,19 +110,19 @@ def _plain_classes_in(level: list[Any]) -> set[type] | None:
     another class.
     """
     all_classes = set[type]()
-    for _ in range(_PLAIN_LEVELS):
+    for _ in range(_MAX_FAST_PATH_LEVELS):
         classes = set(map(type, level))
         all_classes |= classes
-        if not all_classes <= PLAIN:
+        if not all_classes <= JSON_CLASSES:
             return None
         if classes <= SCALARS:
             return all_classes
         lists = [part for part in level if type(part) is list] if list in classes else []
         dicts = [part for part in level if type(part) is dict] if dict in classes else []
-        if sum(map(len, lists)) + sum(map(len, dicts)) > _PLAIN_PARTS:
+        if sum(map(len, lists)) + sum(map(len, dicts)) > _MAX_FAST_PATH_PARTS:
             return None
-        all_classes.update(map(type, flat(dicts)))
-        level = flat(chain(lists, map(dict.values, dicts)))
+        all_classes.update(map(type, flatten(dicts)))
+        level = flatten(chain(lists, map(dict.values, dicts)))
     return None
 
 
@@ -129,7 +137,7 @@ def is_too_deep(data: bytes) -> bool:
     # Remove escaped backslashes and then escaped quotes, so that every remaining quote delimits a string.
     if b"\\" in data:
         data = data.replace(b"\\\\", b"").replace(b'\\"', b"")
-    structure = data.translate(_AS_LISTS, _NOT_STRUCTURE)
+    structure = data.translate(_BRACES_TO_BRACKETS, _NON_STRUCTURAL_BYTES)
     if 2 * structure.count(b'""') != structure.count(b'"'):  # A string contains a bracket. Drop what is in strings.
         structure = b"".join(structure.replace(b'""', b"").split(b'"')[::2])
     brackets = structure.translate(None, b'"')

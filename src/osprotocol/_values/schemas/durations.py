@@ -14,7 +14,7 @@ from typing import Any
 from pydantic_core import SchemaValidator, ValidationError, core_schema, to_json, to_jsonable_python
 
 from osprotocol._foundation.durations import read_duration
-from osprotocol._values.schemas.reader import OTHER_NAMES, Schema, child_branches, schemas_at, types_of
+from osprotocol._values.schemas.reader import OTHER_NAMES, Schema, branches_at, child_branches, types_of
 
 _TIMEDELTA = SchemaValidator(core_schema.timedelta_schema())
 
@@ -28,10 +28,10 @@ def with_iso_durations(value: Any, schema: Schema) -> Any:
     # Most schemas have no duration, so the value need not be traversed.
     if b'"format":"duration"' not in to_json(schema):
         return value
-    return _Rewriter(schemas_at(schema), schema).rewrite(value)
+    return _DurationRewriter(branches_at(schema), schema).rewrite(value)
 
 
-class _Rewriter:
+class _DurationRewriter:
     """Rewrites all the parts of a value that have the same branches, such as one field of every row in a list.
 
     The branches are analyzed once for all those parts.
@@ -40,7 +40,7 @@ class _Rewriter:
         _is_described: whether any branch says something about the parts. If none does, they hold no durations.
         _is_duration: whether every branch that accepts a string requires a duration.
         _prefix_length: how many leading items have schemas of their own, as in a tuple. Later items share a rewriter.
-        _names: the keys that the branches name, including aliases. All other keys share a rewriter.
+        _declared_keys: the keys that the branches name, including aliases. All other keys share a rewriter.
     """
 
     def __init__(self, branches: list[Schema], root: Schema) -> None:
@@ -50,11 +50,11 @@ class _Rewriter:
         formats = {branch.get("format") for branch in branches if "string" in types_of(branch) or not branch}
         self._is_duration = formats == {"duration"}
         self._prefix_length = max((len(branch.get("prefixItems", ())) for branch in branches), default=0)
-        self._names = {
+        self._declared_keys = {
             name for branch in branches for keyword in ("properties", OTHER_NAMES) for name in branch.get(keyword, ())
         }
-        self._child_by_step: dict[int | str | None, _Rewriter] = {}
-        self._iso = cache(_iso)
+        self._child_by_key: dict[int | str | None, _DurationRewriter] = {}
+        self._iso = cache(_to_iso)
 
     def rewrite(self, value: Any) -> Any:
         if not self._is_described:
@@ -65,18 +65,19 @@ class _Rewriter:
             return [self._child(min(index, self._prefix_length)).rewrite(item) for index, item in enumerate(value)]
         if isinstance(value, dict):
             return {
-                name: self._child(name if name in self._names else None).rewrite(item) for name, item in value.items()
+                name: self._child(name if name in self._declared_keys else None).rewrite(item)
+                for name, item in value.items()
             }
         return value
 
-    def _child(self, key: int | str | None) -> _Rewriter:
+    def _child(self, key: int | str | None) -> _DurationRewriter:
         """Return the rewriter of an item or a field. None stands for all fields that the schemas do not name."""
-        if key not in self._child_by_step:
-            self._child_by_step[key] = _Rewriter(child_branches(self._branches, key, self._root), self._root)
-        return self._child_by_step[key]
+        if key not in self._child_by_key:
+            self._child_by_key[key] = _DurationRewriter(child_branches(self._branches, key, self._root), self._root)
+        return self._child_by_key[key]
 
 
-def _iso(text: str) -> str:
+def _to_iso(text: str) -> str:
     """Convert a duration to ISO 8601. Keep the text if it is no duration, is out of range, or is already valid."""
     seconds = read_duration(text)
     if seconds is None or seconds >= timedelta.max.total_seconds():

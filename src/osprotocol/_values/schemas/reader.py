@@ -1,7 +1,7 @@
 """Answers questions about a JSON Schema, whichever of several equivalent forms the schema uses.
 
 Forms, the CLI and redaction need to know what a schema says about one part of a value, even behind a ``$ref`` or in a
-union. `unwrap` reduces a schema to the one type that it asks for. `schemas_at` returns a part's *branches*: every
+union. `unwrap` reduces a schema to the one type that it asks for. `branches_at` returns a part's *branches*: every
 subschema that may describe it, with references followed and ``anyOf``, ``oneOf`` and ``allOf`` flattened.
 
 The argument `root` is the whole schema, in which references are resolved. References to other documents are never
@@ -26,8 +26,8 @@ DECIMAL = "x-decimal"
 """The keyword that tells a Decimal's schema from that of ``float | str``. It holds the limits on the digits."""
 
 Schema: TypeAlias = Mapping[str, Any]
-_COMBINING = ("anyOf", "oneOf", "allOf")
-_CONSTRAINING = frozenset(("type", "properties", "enum", "const", "$ref", *_COMBINING))
+_COMBINING_KEYWORDS = ("anyOf", "oneOf", "allOf")
+_CONSTRAINING_KEYWORDS = frozenset(("type", "properties", "enum", "const", "$ref", *_COMBINING_KEYWORDS))
 """A schema without any of these keywords is treated as allowing every value."""
 _MAX_BRANCHES = 200
 
@@ -46,7 +46,7 @@ class Unwrapped(NamedTuple):
     references: tuple[str, ...]
 
 
-def resolve(reference: Any, root: Any) -> Any:
+def resolve_reference(reference: Any, root: Any) -> Any:
     """Return the subschema that a ``$ref`` such as ``#/$defs/Item`` points to; None if there is none."""
     if not isinstance(reference, str) or reference.partition("/")[0] != "#":
         return None
@@ -68,14 +68,16 @@ def unwrap(schema: Any, root: Any, references: tuple[str, ...] = ()) -> Unwrappe
     """
     current, is_nullable = schema if isinstance(schema, Mapping) else {}, False
     for _ in range(limits.JSON_DEPTH):
-        list_keywords = (candidate for candidate in ("type", *_COMBINING) if isinstance(current.get(candidate), list))
+        list_keywords = (
+            candidate for candidate in ("type", *_COMBINING_KEYWORDS) if isinstance(current.get(candidate), list)
+        )
         keyword = "$ref" if "$ref" in current else next(list_keywords, None)
         if keyword is None:
             break
         current = dict(current)
         members = current.pop(keyword)
         if keyword == "$ref":
-            target = None if members in references else resolve(members, root)
+            target = None if members in references else resolve_reference(members, root)
             references, members = (*references, members), [target]
         elif keyword == "type":
             keyword, members = "anyOf", [{"type": name} for name in members]
@@ -118,7 +120,7 @@ def is_text(schema: Any, root: Any = None) -> bool:
     return types_of(plain_schema(schema, root)) - {"null"} == {"string"}
 
 
-def branches(schemas: Sequence[Any], root: Schema) -> list[Schema]:
+def expand_branches(schemas: Sequence[Any], root: Schema) -> list[Schema]:
     """Return the given schemas and, recursively, their ``$ref`` targets and ``anyOf``, ``oneOf`` and ``allOf`` members.
 
     Anything that is not a mapping, such as the schema ``False``, is left out. The search stops at `_MAX_BRANCHES`.
@@ -128,9 +130,12 @@ def branches(schemas: Sequence[Any], root: Schema) -> list[Schema]:
         if isinstance(schema := pending.pop(), Mapping) and id(schema) not in branch_by_id:
             branch_by_id[id(schema)] = schema
             pending += [
-                member for keyword in _COMBINING if isinstance(schema.get(keyword), list) for member in schema[keyword]
+                member
+                for keyword in _COMBINING_KEYWORDS
+                if isinstance(schema.get(keyword), list)
+                for member in schema[keyword]
             ]
-            pending += [resolve(schema["$ref"], root)] if "$ref" in schema else []
+            pending += [resolve_reference(schema["$ref"], root)] if "$ref" in schema else []
     return list(branch_by_id.values())
 
 
@@ -142,7 +147,7 @@ def child_branches(parents: Sequence[Schema], key: object, root: Schema) -> list
     """
     children = []
     for parent in parents:
-        allows_anything = _CONSTRAINING.isdisjoint(parent)
+        allows_anything = _CONSTRAINING_KEYWORDS.isdisjoint(parent)
         if isinstance(key, int):
             prefix_items = parent.get("prefixItems")
             fallback = parent.get("items", allows_anything or "array" in types_of(parent))
@@ -157,12 +162,12 @@ def child_branches(parents: Sequence[Schema], key: object, root: Schema) -> list
                 "additionalProperties", allows_anything or (properties is None and "object" in types_of(parent))
             )
             children.append(properties.get(name, fallback) if isinstance(properties, Mapping) else fallback)
-    return branches([{} if child is True else child for child in children], root)
+    return expand_branches([{} if child is True else child for child in children], root)
 
 
-def schemas_at(schema: Schema, path: Sequence[object] = ()) -> list[Schema]:
+def branches_at(schema: Schema, path: Sequence[object] = ()) -> list[Schema]:
     """Return the branches of the part of a value at a path of keys and indexes; by default, of the whole value."""
-    current = branches([schema], schema)
+    current = expand_branches([schema], schema)
     for key in path:
         current = child_branches(current, key, schema)
     return current

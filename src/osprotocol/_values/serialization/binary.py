@@ -43,23 +43,23 @@ def from_text(value: Any) -> Any:
     return value
 
 
-_Bytes = Annotated[bytes, BeforeValidator(from_text), PlainSerializer(to_text, return_type=str, when_used="json")]
+_BinaryBytes = Annotated[bytes, BeforeValidator(from_text), PlainSerializer(to_text, return_type=str, when_used="json")]
 
 
-def with_any_bytes(annotation: Any) -> Any:
+def with_binary_support(annotation: Any) -> Any:
     """Return a type in which each `bytes` can store any binary data.
 
     Only the annotation and its type arguments are rewritten. The fields of models keep their own configuration.
     """
     if annotation is bytes:
-        return _Bytes
+        return _BinaryBytes
     origin, arguments = get_origin(annotation), get_args(annotation)
     if origin is None or origin is Literal:
         return annotation
     if origin is Annotated:
-        inner = with_any_bytes(arguments[0])
+        inner = with_binary_support(arguments[0])
         return annotation if inner is arguments[0] else Annotated[(inner, *arguments[1:])]
-    converted = tuple(map(with_any_bytes, arguments))
+    converted = tuple(map(with_binary_support, arguments))
     if all(new is old for new, old in zip(converted, arguments, strict=True)):
         return annotation
     return Union[converted] if origin in (Union, UnionType) else origin[converted]  # noqa: UP007 - built at run time

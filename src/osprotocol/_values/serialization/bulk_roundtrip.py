@@ -3,7 +3,7 @@
 This is the fast path of `RoundTrip` in `roundtrip.py`, and must produce the same *notes*: the facts that JSON lost and
 that loading has to restore (`restoration.py` lists them). A *column* is a list of values with the same role, such as
 one field of all rows, which can be compared with a few calls into C. Only the case in which nothing is lost is handled
-here. Anything else raises `IrregularError`, and `RoundTrip` then compares item by item.
+here. Anything else raises `NotColumnarError`, and `RoundTrip` then compares item by item.
 """
 
 from __future__ import annotations
@@ -22,15 +22,15 @@ from pydantic_core import TzInfo
 
 from osprotocol._foundation import limits
 from osprotocol._values.inspection import columns
-from osprotocol._values.inspection.columns import FIELDS_SET_OF, IrregularError, Table, flat
+from osprotocol._values.inspection.columns import FIELDS_SET_OF, DictTable, NotColumnarError, flatten
 from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
 from osprotocol._values.type_metadata import Notes
 
-FLAT: Final = SCALARS | {bytes, date, timedelta, UUID}
+EQUALITY_SAFE_CLASSES: Final = SCALARS | {bytes, date, timedelta, UUID}
 """The classes whose instances have nothing that `==` overlooks."""
 
 
-class SameColumns:
+class ColumnComparer:
     """Computes the notes for values that come back with the same classes and lose nothing.
 
     Args:
@@ -42,7 +42,7 @@ class SameColumns:
     def __init__(
         self, classes_with_exclusions: Collection[type], compare_atom: Callable[[Any, Any], Notes | None]
     ) -> None:
-        self._excluding, self._notes_on = classes_with_exclusions, compare_atom
+        self._classes_with_exclusions, self._compare_atom = classes_with_exclusions, compare_atom
 
     def compare(self, values: list[Any], loaded: list[Any], depth: int) -> list[Notes | None]:
         """Return the notes for each value, with None for a value that needs none.
@@ -57,45 +57,45 @@ class SameColumns:
         """
         types = list(map(type, values))
         if types != list(map(type, loaded)) or depth > limits.JSON_DEPTH:
-            raise IrregularError
-        if FLAT.issuperset(types):
-            return _equal(values, loaded)
-        return columns.by_class(partial(self._of_class, depth + 1), values, loaded)
+            raise NotColumnarError
+        if EQUALITY_SAFE_CLASSES.issuperset(types):
+            return _require_equal(values, loaded)
+        return columns.map_by_class(partial(self._compare_class, depth + 1), values, loaded)
 
-    def _of_class(self, depth: int, cls: type, values: list[Any], loaded: list[Any]) -> list[Notes | None]:
+    def _compare_class(self, depth: int, cls: type, values: list[Any], loaded: list[Any]) -> list[Notes | None]:
         """Return the notes for values that all have the class `cls`."""
-        if cls in FLAT or (cls is datetime and _are_plain(values)):
-            return _equal(values, loaded)
+        if cls in EQUALITY_SAFE_CLASSES or (cls is datetime and _are_plain_datetimes(values)):
+            return _require_equal(values, loaded)
         if all(map(is_, values, loaded)):
             return [None] * len(values)
         if cls is Decimal and all(map(Decimal.is_finite, values + loaded)):
-            return _equal(values, loaded)
+            return _require_equal(values, loaded)
         if cls is list or cls is tuple:
-            return self._sequences(values, loaded, depth)
-        if cls in (set, frozenset) and columns.hold_scalars(values):
-            return _equal(values, loaded)
+            return self._compare_sequences(values, loaded, depth)
+        if cls in (set, frozenset) and columns.hold_only_scalars(values):
+            return _require_equal(values, loaded)
         if kind_of_class(cls) == "atom":
-            return self._atoms(values, loaded)
-        return self._records(cls, values, loaded, depth)
+            return self._compare_atoms(values, loaded)
+        return self._compare_records(cls, values, loaded, depth)
 
-    def _atoms(self, values: list[Any], loaded: list[Any]) -> list[Notes | None]:
+    def _compare_atoms(self, values: list[Any], loaded: list[Any]) -> list[Notes | None]:
         """Return the notes for values without parts, which are compared one at a time."""
-        all_notes = list(map(self._notes_on, values, loaded))
+        all_notes = list(map(self._compare_atom, values, loaded))
         if None in all_notes:
-            raise IrregularError
+            raise NotColumnarError
         return [notes or None for notes in all_notes]
 
-    def _records(self, cls: type, values: list[Any], loaded: list[Any], depth: int) -> list[Notes | None]:
+    def _compare_records(self, cls: type, values: list[Any], loaded: list[Any], depth: int) -> list[Notes | None]:
         """Return the notes for dicts, models or dataclasses of one class."""
-        if cls in self._excluding:
-            raise IrregularError
+        if cls in self._classes_with_exclusions:
+            raise NotColumnarError
         if cls is dict:
-            return self._fields(Table(values), Table(loaded), depth)
-        table = columns.fields_in(cls, values)
+            return self._compare_tables(DictTable(values), DictTable(loaded), depth)
+        table = columns.field_table(cls, values)
         is_dataclass = cls.__dictoffset__ and not issubclass(cls, BaseModel)
-        if is_dataclass and not set(table.dicts[0]).issuperset(flat(map(columns.DICT_OF, values))):
-            raise IrregularError  # An attribute that is not a field may be lost.
-        notes = self._fields(table, columns.fields_in(cls, loaded), depth)
+        if is_dataclass and not set(table.dicts[0]).issuperset(flatten(map(columns.DICT_OF, values))):
+            raise NotColumnarError  # An attribute that is not a field may be lost.
+        notes = self._compare_tables(table, columns.field_table(cls, loaded), depth)
         if issubclass(cls, BaseModel):
             # Where a model's set of explicitly set fields comes back different, record the original one.
             fields_sets = list(map(FIELDS_SET_OF, values))
@@ -103,15 +103,15 @@ class SameColumns:
                 notes[index] = {**(notes[index] or {}), "set": sorted(fields_sets[index])}
         return notes
 
-    def _sequences(self, values: list[Any], loaded: list[Any], depth: int) -> list[Notes | None]:
+    def _compare_sequences(self, values: list[Any], loaded: list[Any], depth: int) -> list[Notes | None]:
         """Return the notes for lists or tuples, by comparing all their items as one column."""
         sizes = list(map(len, values))
         if sizes != list(map(len, loaded)):
-            raise IrregularError
-        item_notes = self.compare(flat(values), flat(loaded), depth)
+            raise NotColumnarError
+        item_notes = self.compare(flatten(values), flatten(loaded), depth)
         notes: list[Notes | None] = [None] * len(values)
         if any(item_notes):
-            for index, items in enumerate(columns.regrouped(item_notes, sizes)):
+            for index, items in enumerate(columns.unflatten(item_notes, sizes)):
                 # As in `RoundTrip`, the list of notes ends at the last item that has any, and 0 stands for none.
                 while items and items[-1] is None:
                     items.pop()
@@ -119,36 +119,36 @@ class SameColumns:
                     notes[index] = {"items": [note or 0 for note in items]}
         return notes
 
-    def _fields(self, table: Table, loaded_table: Table, depth: int) -> list[Notes | None]:
+    def _compare_tables(self, table: DictTable, loaded_table: DictTable, depth: int) -> list[Notes | None]:
         """Return the notes for each row of a table, by comparing its columns with those of the loaded table."""
         if (
             not (table.has_text_keys and loaded_table.has_text_keys)
             or table.sizes != loaded_table.sizes
             or table.keys != loaded_table.keys
         ):
-            raise IrregularError
+            raise NotColumnarError
         notes: list[Any] = [None] * len(table.dicts)
         for (keys, values), (_, loaded) in zip(table.columns(), loaded_table.columns(), strict=True):
             column_notes = self.compare(values, loaded, depth)
             if any(column_notes):
-                rows = zip(table.beside(list(range(len(notes)))), keys, column_notes, strict=True)
+                rows = zip(table.align_with_column(list(range(len(notes)))), keys, column_notes, strict=True)
                 for row_index, key, note in compress(rows, column_notes):
                     notes[row_index] = notes[row_index] or {"fields": {}}
                     notes[row_index]["fields"][key] = note
         return notes
 
 
-def _equal(values: list[Any], loaded: list[Any]) -> list[Notes | None]:
-    """Return None as the notes of each value if the lists are equal, and raise `IrregularError` otherwise."""
+def _require_equal(values: list[Any], loaded: list[Any]) -> list[Notes | None]:
+    """Return None as the notes of each value if the lists are equal, and raise `NotColumnarError` otherwise."""
     if values != loaded:
-        raise IrregularError
+        raise NotColumnarError
     return [None] * len(values)
 
 
-def _are_plain(datetimes: list[datetime]) -> bool:
+def _are_plain_datetimes(datetimes: list[datetime]) -> bool:
     """Return whether JSON fully describes these datetimes: none has a fold, or a time zone with a name."""
     zones = list(map(attrgetter("tzinfo"), datetimes))
     # Most datetimes share a few zone objects, so check each object only once.
-    distinct = dict(zip(map(columns.address, zones), zones, strict=True)).values()
+    distinct = dict(zip(map(columns.object_id, zones), zones, strict=True)).values()
     has_name = [zone is not None and zone is not UTC and type(zone) is not TzInfo for zone in distinct]
     return not any(has_name) and not any(map(attrgetter("fold"), datetimes))

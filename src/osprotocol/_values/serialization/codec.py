@@ -4,9 +4,9 @@ A replay gets the stored value instead of the original, so `Codec.dump` reads ea
 difference that can be undone, such as a time zone's name, becomes a *note* in the type metadata that follows the JSON.
 A difference that leaves the value usable is reported as a *loss*. Any other is rejected, with the path of the part.
 
-*Plain* data consists only of JSON's own classes (`PLAIN`), and skips most checks. An *undeclared* value has the type
-`Any`. The *provenance* is the note that records which classes were written, so that a union reads back the same ones.
-The `classes` that methods pass around are all the classes in a value before validation.
+*Plain* data consists only of JSON's own classes (`JSON_CLASSES`), and skips most checks. An *undeclared* value has the
+type `Any`. The *provenance* is the note that records which classes were written, so that a union reads back the same
+ones. The `classes` that methods pass around are all the classes in a value before validation.
 """
 
 from __future__ import annotations
@@ -27,31 +27,31 @@ from pydantic_core import SchemaValidator, from_json, to_json
 
 from osprotocol._foundation import limits
 from osprotocol._values.frames import scalars
-from osprotocol._values.identity.sets import SETS, is_stand_in, with_former, with_sorted_sets
-from osprotocol._values.inspection.columns import without_collections
+from osprotocol._values.identity.sets import SETS, is_stand_in, with_sorted_sets, with_unsorted_json
+from osprotocol._values.inspection.columns import with_gc_paused
 from osprotocol._values.inspection.kinds import SCALARS, kind_of, parts_of
 from osprotocol._values.inspection.streams import is_single_use
-from osprotocol._values.inspection.traversal import PLAIN, classes_in, is_too_deep
-from osprotocol._values.iterators import Allowance, Drained, Restored, is_lazy
+from osprotocol._values.inspection.traversal import JSON_CLASSES, classes_in, is_too_deep
+from osprotocol._values.iterators import Drained, IteratorBudget, Restored, is_lazy
 from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem, path_to, problems_of
 from osprotocol._values.samples import sampled_problems
 from osprotocol._values.serialization.binary import as_utf8
-from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
-from osprotocol._values.serialization.core_schemas import UnsupportedTypeError, allowance
-from osprotocol._values.serialization.declared_secrets import marked, schema_with_secrets
-from osprotocol._values.serialization.provenance import Provenance, census, layout_of
+from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_json_data
+from osprotocol._values.serialization.core_schemas import UnsupportedTypeError, current_allowance
+from osprotocol._values.serialization.declared_secrets import schema_with_secrets, with_secrets_marked
+from osprotocol._values.serialization.provenance import Provenance, count_classes, layout_of
 from osprotocol._values.serialization.pydantic_v1 import is_v1_model, v1_problem
-from osprotocol._values.serialization.restoration import FROM_TEXT, restore
+from osprotocol._values.serialization.restoration import PARSER_BY_CLASS, restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip, is_equal
 from osprotocol._values.serialization.substitution import (
-    DICTS,
+    DICT_SUBCLASSES,
     is_lazy_text,
     replace_parts,
     with_dict_classes,
     with_plain_text,
     with_plain_times,
 )
-from osprotocol._values.serialization.write_errors import OR_CODEC, WRITE_ERRORS, unwritable
+from osprotocol._values.serialization.write_errors import CODEC_ADVICE, WRITE_ERRORS, explain_write_error
 from osprotocol._values.type_metadata import PROVENANCE, Notes, has_metadata, metadata_for, notes_in
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
 
@@ -59,24 +59,24 @@ if TYPE_CHECKING:
     from osprotocol.codec import StepCodec
 
 T = TypeVar("T")
-Report: TypeAlias = Callable[[str, list[Loss]], None]
+LossReporter: TypeAlias = Callable[[str, list[Loss]], None]
 """A callback that receives a value's name and its losses. It may raise to reject the value."""
 
-EXACT = (str, int, bool, type(None))
+LOSSLESS_TYPES = (str, int, bool, type(None))
 """The types whose values always come back unchanged from JSON."""
-_SHORT_TEXT: Final = 128
+_MAX_SHORT_TEXT_LENGTH: Final = 128
 """The length up to which an ASCII string is written without checks, since it can neither fail nor be too large."""
-_UNDECLARED: Final[frozenset[type]] = frozenset(
+_UNDECLARED_CONTAINERS: Final[frozenset[type]] = frozenset(
     (list, tuple, deque, dict, OrderedDict, Counter, defaultdict, SimpleNamespace)
 )
 """The containers that need no declared type."""
-_MANY_OBJECTS_BYTES: Final = 65_536
+_GC_PAUSE_BYTES: Final = 65_536
 """The size of JSON above which the garbage collector is paused for reading, which allocates many objects."""
 _RESTORE_ERRORS = (ValueError, TypeError, LookupError, AttributeError, ArithmeticError, ImportError, OSError, re.error)
 """The errors that damaged notes, or notes that cannot be applied in this process, may raise."""
 
 
-class _Way(NamedTuple):
+class _WriteStrategy(NamedTuple):
     """The options with which a value is written and read back.
 
     Attributes:
@@ -93,37 +93,37 @@ class _Way(NamedTuple):
     encodes_bytes: bool = False
 
 
-_USUAL: Final = _Way()
-_WAYS: Final = (
-    _USUAL,
-    _Way(is_exact=True),
-    _Way(by_alias=True),  # For a validator that looks at the raw keys.
-    _Way(exclude_unset=True),  # For an invalid default, or a validator that looks at which fields are set.
+_USUAL_STRATEGY: Final = _WriteStrategy()
+_STRATEGIES: Final = (
+    _USUAL_STRATEGY,
+    _WriteStrategy(is_exact=True),
+    _WriteStrategy(by_alias=True),  # For a validator that looks at the raw keys.
+    _WriteStrategy(exclude_unset=True),  # For an invalid default, or a validator that looks at which fields are set.
 )
 """The strategies in the order in which they are tried. The last two change the shape of the JSON."""
 
 
-class _Checked(NamedTuple):
+class _CheckedJson(NamedTuple):
     """The outcome of writing a value and reading it back.
 
     Attributes:
         data: the JSON, without type metadata.
-        back: the value that `load` will return, with the notes applied.
+        loaded: the value that `load` will return, with the notes applied.
         notes: what the type metadata has to record.
         losses: what is dropped in spite of the notes, such as a private attribute.
         changes: the parts that come back unequal, although they produce the same JSON.
-        is_stable: whether the result qualifies as `Stable`.
+        is_stable: whether the result qualifies as `StableDump`.
     """
 
     data: bytes
-    back: Any
+    loaded: Any
     notes: Notes
     losses: list[Loss]
     changes: list[Loss]
     is_stable: bool = False
 
 
-class Stable(tuple[bytes, Any]):
+class StableDump(tuple[bytes, Any]):
     """A result of `Codec.dump` that is known to stay the same if the value is dumped again.
 
     This holds for plain data that came back equal without running user code. A task uses it to skip the second dump
@@ -133,7 +133,7 @@ class Stable(tuple[bytes, Any]):
     __slots__ = ()
 
 
-class _Drained(NamedTuple):
+class _PreparedValue(NamedTuple):
     """A value that `Codec.drain` has already prepared, so that `Codec.dump` does not validate it again.
 
     Attributes:
@@ -156,7 +156,7 @@ class Codec(Generic[T]):
 
     Args:
         annotation: the type. ``Any`` allows only what needs no declared type: JSON's own values, the containers in
-            `_UNDECLARED`, the classes in `FROM_TEXT`, bytes, arrays and frames.
+            `_UNDECLARED_CONTAINERS`, the classes in `PARSER_BY_CLASS`, bytes, arrays and frames.
         what: how errors name the value, for example "result of step 'load'".
         is_lossless: whether every valid value comes back unchanged, as a string does, so that it need not be read back.
         undeclared: the names of the type's fields that have no declared type themselves.
@@ -171,11 +171,11 @@ class Codec(Generic[T]):
 
     __slots__ = (
         "_compiled",
-        "_is_exact",
         "_is_input",
+        "_is_lossless",
         "_is_step_result",
         "_runs_user_code",
-        "_undeclared",
+        "_undeclared_paths",
         "annotation",
         "has_classes",
         "has_optional_keys",
@@ -195,9 +195,9 @@ class Codec(Generic[T]):
     ) -> None:
         self.annotation, self.what = annotation, what
         self.is_checked, self.has_classes, self.has_optional_keys = annotation is Any, False, False
-        self._is_exact = is_lossless or annotation in EXACT or annotation is bytes
+        self._is_lossless = is_lossless or annotation in LOSSLESS_TYPES or annotation is bytes
         # These are paths from the root of the value. The empty path stands for the whole value.
-        self._undeclared = [()] if annotation is Any else [(name,) for name in undeclared]
+        self._undeclared_paths = [()] if annotation is Any else [(name,) for name in undeclared]
         self._compiled: CompiledType | None = None
         self._is_input = is_input
         self._is_step_result = is_step_result
@@ -222,7 +222,7 @@ class Codec(Generic[T]):
         try:
             return compiled_type(self.annotation)
         except UnsupportedTypeError as error:
-            raise self._unsupported(str(error)) from None
+            raise self._unsupported_type_error(str(error)) from None
 
     def check(self) -> None:
         """Check that values of the type can be stored, before any work is spent on producing one.
@@ -230,12 +230,12 @@ class Codec(Generic[T]):
         Raises:
             WorkflowDefinitionError: no value of the type can be stored.
         """
-        if self.annotation is not Any and (obstacle := self.prepare().obstacle) is not None:
-            raise self._unsupported(obstacle)
+        if self.annotation is not Any and (obstacle := self.prepare().unstorable_reason) is not None:
+            raise self._unsupported_type_error(obstacle)
         self.is_checked = True
 
-    def _unsupported(self, reason: str) -> WorkflowDefinitionError:
-        codec_advice = OR_CODEC if self._is_step_result else "because only the result of a step can have a codec="
+    def _unsupported_type_error(self, reason: str) -> WorkflowDefinitionError:
+        codec_advice = CODEC_ADVICE if self._is_step_result else "because only the result of a step can have a codec="
         advice = f"use a dataclass or a pydantic model of plain data, {codec_advice}"
         return WorkflowDefinitionError(self.what, f"its type is not supported: {reason}; {advice}")
 
@@ -267,13 +267,13 @@ class Codec(Generic[T]):
         """
         if self.annotation is Any:
             return value  # type: ignore[no-any-return]
-        validate = (self._compiled or self.prepare()).usual.validate_python
+        validate = (self._compiled or self.prepare()).usual_validator.validate_python
         try:
             return validate(value)  # type: ignore[no-any-return]
         except ValidationError as error:
-            raise self._invalid(error, lambda: value, validate) from None
+            raise self._invalid_value_error(error, lambda: value, validate) from None
 
-    def _invalid(
+    def _invalid_value_error(
         self, error: ValidationError, get_value: Callable[[], Any], validate: Callable[[Any], object]
     ) -> InvalidValueError:
         """Convert a pydantic error to an `InvalidValueError`.
@@ -290,27 +290,33 @@ class Codec(Generic[T]):
         Raises:
             InvalidValueError: the data does not fit the type, or its type metadata is damaged.
         """
-        if len(data) > _MANY_OBJECTS_BYTES and gc.isenabled():
-            return without_collections(Codec.load, self, data)  # type: ignore[no-any-return]
-        notes = self._restoring(notes_in, data) if has_metadata(data) else None
+        if len(data) > _GC_PAUSE_BYTES and gc.isenabled():
+            return with_gc_paused(Codec.load, self, data)  # type: ignore[no-any-return]
+        notes = self._with_restore_errors(notes_in, data) if has_metadata(data) else None
         if self.annotation is Any:
             try:
                 value = from_json(data)
             except ValueError as error:
                 raise InvalidValueError(self.what, (("$", f"is not JSON: {error}"),)) from None
         # The provenance matters only if the type has a union in which one class could be taken for another.
-        elif notes and PROVENANCE in notes and ((members := self.prepare().members).rivals or members.lookalikes):
-            value = self._restoring(self.read_members, data, notes)[0]
+        elif (
+            notes
+            and PROVENANCE in notes
+            and ((members := self.prepare().declared_classes).competing_classes or members.ambiguous_pairs)
+        ):
+            value = self._with_restore_errors(self.read_with_provenance, data, notes)[0]
         else:
             compiled = self._compiled or self.prepare()
-            validator = compiled.exact if notes and "exact" in notes else compiled.usual
+            validator = compiled.exact_validator if notes and "exact" in notes else compiled.usual_validator
             try:
                 value = validator.validate_json(data)
             except ValidationError as error:
-                raise self._invalid(error, partial(from_json, data), partial(_validate_as_json, validator)) from None
-        return self._restoring(restore, value, notes) if notes else value  # type: ignore[no-any-return]
+                raise self._invalid_value_error(
+                    error, partial(from_json, data), partial(_validate_as_json, validator)
+                ) from None
+        return self._with_restore_errors(restore, value, notes) if notes else value  # type: ignore[no-any-return]
 
-    def read_members(self, data: bytes | str, notes: Notes) -> tuple[Any, bool]:
+    def read_with_provenance(self, data: bytes | str, notes: Notes) -> tuple[Any, bool]:
         """Read JSON so that each union gets the class that the provenance in `notes` names.
 
         The other notes are not applied. Return the value, and whether the provenance was needed because pydantic alone
@@ -321,14 +327,14 @@ class Codec(Generic[T]):
         """
         compiled, provenance = self.prepare(), Provenance(*notes[PROVENANCE])
         try:
-            value, needed_provenance = compiled.read(data, provenance, is_exact="exact" in notes)
+            value, needed_provenance = compiled.read_with_provenance(data, provenance, is_exact="exact" in notes)
         except ValidationError as error:
             raise InvalidValueError(self.what, problems_of(error)) from None
-        if provenance.count_by_class and compiled.members.lookalikes:
-            compiled.members.reject_guess(self.what, provenance.count_by_class, value)
+        if provenance.count_by_class and compiled.declared_classes.ambiguous_pairs:
+            compiled.declared_classes.reject_swapped_classes(self.what, provenance.count_by_class, value)
         return value, needed_provenance
 
-    def _restoring(self, function: Callable[..., Any], *arguments: Any) -> Any:
+    def _with_restore_errors(self, function: Callable[..., Any], *arguments: Any) -> Any:
         """Call a function that reads or applies notes, and translate its errors to `InvalidValueError`."""
         try:
             return function(*arguments)
@@ -337,7 +343,7 @@ class Codec(Generic[T]):
         except _RESTORE_ERRORS as error:
             raise InvalidValueError(self.what, (("$", f"cannot be restored: {error}"),)) from None
 
-    def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, T]:
+    def dump(self, value: Any, report: LossReporter | None = None) -> tuple[bytes, T]:
         """Return the JSON to store, including its type metadata, and the value that `load` will return for it.
 
         Args:
@@ -349,24 +355,24 @@ class Codec(Generic[T]):
             LimitExceededError: the JSON is larger than VALUE_BYTES.
             WorkflowDefinitionError: no value of the type can be stored.
         """
-        if self._is_exact or (self.annotation is Any and type(value) in EXACT):
-            return self._dump_exact(value)
-        # `drain` has already validated a `_Drained` value.
-        valid, classes = value if type(value) is _Drained else self._validated(value, None)
+        if self._is_lossless or (self.annotation is Any and type(value) in LOSSLESS_TYPES):
+            return self._dump_lossless(value)
+        # `drain` has already validated a `_PreparedValue` value.
+        valid, classes = value if type(value) is _PreparedValue else self._validate_for_writing(value, None)
         checked = self._write_and_check(valid, classes)
-        secrets_schema = self._compiled.secrets if self._compiled else None
+        secrets_schema = self._compiled.secrets_schema if self._compiled else None
         if checked.is_stable and not secrets_schema:  # Most values are plain data, with no notes and no losses.
-            return Stable((checked.data, checked.back))
+            return StableDump((checked.data, checked.loaded))
         data = self._with_metadata(checked, valid, classes, secrets_schema)
         losses = checked.losses + checked.changes
         if losses and report is not None:
             report(self.what, losses)
         if self._is_input and self._may_have_former_order(classes):
             # Releases up to 0.3.0 did not sort sets. Attach that JSON too, since a stored run or digest may have it.
-            data = with_former(data, self.dump, value)
-        return Stable((data, checked.back)) if checked.is_stable else (data, checked.back)
+            data = with_unsorted_json(data, self.dump, value)
+        return StableDump((data, checked.loaded)) if checked.is_stable else (data, checked.loaded)
 
-    def _dump_exact(self, value: Any) -> tuple[bytes, T]:
+    def _dump_lossless(self, value: Any) -> tuple[bytes, T]:
         """Dump a value that always comes back unchanged, without reading it back."""
         try:
             valid: Any = value if self.annotation is Any else self.validate(value)
@@ -378,47 +384,47 @@ class Codec(Generic[T]):
         is_short = valid is None or (type(valid) is int and valid.bit_length() <= 64)
         if is_short:
             return to_json(valid), valid  # Writing this can neither fail nor exceed a limit.
-        is_short_text = type(valid) is str and len(valid) <= _SHORT_TEXT and valid.isascii()
+        is_short_text = type(valid) is str and len(valid) <= _MAX_SHORT_TEXT_LENGTH and valid.isascii()
         data = to_json(valid) if is_short_text else self.write(valid)
         # Skipping a second dump pays off only for a string.
-        return Stable((data, valid)) if type(valid) is str else (data, valid)
+        return StableDump((data, valid)) if type(valid) is str else (data, valid)
 
-    def _write_and_check(self, value: Any, classes: set[type]) -> _Checked:
+    def _write_and_check(self, value: Any, classes: set[type]) -> _CheckedJson:
         """Try each strategy of writing until one brings the value back, and return its outcome.
 
         If none does, the outcome of the usual strategy is returned, or its error is raised.
         """
-        writable = value if classes <= PLAIN else with_plain_times(value, classes, self.what)
-        strategies: tuple[_Way, ...] = (_USUAL,) if self.annotation is Any else _WAYS
+        writable = value if classes <= JSON_CLASSES else with_plain_times(value, classes, self.what)
+        strategies: tuple[_WriteStrategy, ...] = (_USUAL_STRATEGY,) if self.annotation is Any else _STRATEGIES
         if bytes in classes:
             strategies += tuple(strategy._replace(encodes_bytes=True) for strategy in strategies)
-        usual_outcome: _Checked | InvalidValueError | None = None
+        usual_outcome: _CheckedJson | InvalidValueError | None = None
         for strategy in strategies:
             try:
-                checked = self._check(value, classes, self.write(writable, strategy), strategy)
+                checked = self._check_round_trip(value, classes, self.write(writable, strategy), strategy)
             except InvalidValueError as error:
                 usual_outcome = usual_outcome or error
                 continue
             # Changes are acceptable, but keep looking if they may come from aliases or a constructor, which the exact
             # strategy handles.
-            exact_may_do_better = checked.changes and strategy is _USUAL and self.prepare().needs_exact
+            exact_may_do_better = checked.changes and strategy is _USUAL_STRATEGY and self.prepare().needs_exact
             if not exact_may_do_better:
                 return checked
             usual_outcome = checked
-        if isinstance(usual_outcome, _Checked):
+        if isinstance(usual_outcome, _CheckedJson):
             return usual_outcome
         raise cast(InvalidValueError, usual_outcome)
 
     def _with_metadata(
-        self, checked: _Checked, value: Any, classes: set[type], secrets_schema: dict[str, Any] | None
+        self, checked: _CheckedJson, value: Any, classes: set[type], secrets_schema: dict[str, Any] | None
     ) -> bytes:
         """Return the bytes to store: the JSON, followed by its notes and the locations of its secrets."""
         data = checked.data
         if checked.notes:
             data += metadata_for(checked.notes).encode()
-        may_have_secrets = secrets_schema or (not classes <= PLAIN and any(map(schema_with_secrets, classes)))
+        may_have_secrets = secrets_schema or (not classes <= JSON_CLASSES and any(map(schema_with_secrets, classes)))
         if may_have_secrets:
-            data = marked(data.decode(), value, secrets_schema).encode()
+            data = with_secrets_marked(data.decode(), value, secrets_schema).encode()
         if len(data) > limits.VALUE_BYTES:
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", limits.VALUE_BYTES)
         return data
@@ -428,15 +434,15 @@ class Codec(Generic[T]):
         has_sets = classes & SETS or (self._compiled and self._compiled.has_sets)
         return bool(has_sets) and not any(map(is_lazy, classes - {range}))  # An iterator cannot be read a second time.
 
-    def _validated(self, value: Any, budget: Allowance | None) -> tuple[Any, set[type]]:
+    def _validate_for_writing(self, value: Any, budget: IteratorBudget | None) -> tuple[Any, set[type]]:
         """Return a value validated and ready to be written, and the classes that it had before validation.
 
         `budget` limits what the value's iterators may yield; None creates a new budget if one is needed.
         """
         classes = {type(value)} if type(value) in SCALARS else classes_in(value)
-        if not classes <= PLAIN and any(map(is_lazy_text, classes)):
+        if not classes <= JSON_CLASSES and any(map(is_lazy_text, classes)):
             classes = classes_in(value := with_plain_text(value, self.what))
-        is_plain = classes <= PLAIN
+        is_plain = classes <= JSON_CLASSES
         if self.annotation is Any:
             if not is_plain:
                 self._check_undeclared(value, "$", 0)
@@ -448,12 +454,12 @@ class Codec(Generic[T]):
         ordered = with_sorted_sets(value, in_records=False) if may_list_sets else value
         valid = self._validate_lazy(ordered, budget) if has_lazy else self.validate(ordered)
         # Validation rebuilds named tuples, so a union may already have swapped one class for another.
-        if not is_plain and self._compiled and self._compiled.members.lookalikes:
-            self._compiled.members.reject_guess(self.what, census(value), valid)
+        if not is_plain and self._compiled and self._compiled.declared_classes.ambiguous_pairs:
+            self._compiled.declared_classes.reject_swapped_classes(self.what, count_classes(value), valid)
         if may_list_sets:  # A stand-in may have survived validation. Turn it back into an ordinary set.
             valid = replace_parts(valid, is_stand_in, lambda part, path: part.copy(), self.what)
         # Validation turns subclasses such as Counter into plain dicts, so give them their classes back.
-        return valid if is_plain or classes.isdisjoint(DICTS) else with_dict_classes(valid, value), classes
+        return valid if is_plain or classes.isdisjoint(DICT_SUBCLASSES) else with_dict_classes(valid, value), classes
 
     def drain(self, value: Any) -> Any:
         """Read the iterators in a step's result wherever the type asks for their items. Pass the result to `dump`.
@@ -464,14 +470,14 @@ class Codec(Generic[T]):
         Raises:
             Exception: whatever an iterator raises, or the validation in `dump` would.
         """
-        if self._is_exact or self.annotation is Any or type(value) is _Drained:
-            return value if type(value) is _Drained else with_plain_text(value, self.what)
-        budget = Allowance(self.what, "VALUE_BYTES")
+        if self._is_lossless or self.annotation is Any or type(value) is _PreparedValue:
+            return value if type(value) is _PreparedValue else with_plain_text(value, self.what)
+        budget = IteratorBudget(self.what, "VALUE_BYTES")
         is_iterator = type(value) not in (dict, list) and is_single_use(value) and isinstance(value, Iterable)
         if is_iterator and (get_origin(self.annotation) or self.annotation) in (list, tuple, set, frozenset):
             return self.drain(budget.drain(value))
         try:
-            value = tuple.__new__(_Drained, self._validated(value, budget))
+            value = tuple.__new__(_PreparedValue, self._validate_for_writing(value, budget))
         except InvalidValueError:
             if budget.error is None:
                 raise
@@ -480,7 +486,7 @@ class Codec(Generic[T]):
             raise budget.error
         return value
 
-    def write(self, value: Any, strategy: _Way = _USUAL) -> bytes:
+    def write(self, value: Any, strategy: _WriteStrategy = _USUAL_STRATEGY) -> bytes:
         """Return the JSON of a validated value, without type metadata and without reading it back.
 
         Raises:
@@ -490,12 +496,12 @@ class Codec(Generic[T]):
         if strategy.encodes_bytes:
             value = replace_parts(value, lambda cls: cls is bytes, lambda part, path: as_utf8(part), self.what)
         unknown_classes: list[type] = []
-        fallback = partial(to_data, unknown_classes=unknown_classes)
+        fallback = partial(to_json_data, unknown_classes=unknown_classes)
         try:
             if self._compiled is None or self.annotation is Any:
                 data = to_json(value, fallback=fallback, inf_nan_mode="null")
             else:
-                value = self._in_order(value) if self._compiled.has_sets else value
+                value = self._with_sets_sorted(value) if self._compiled.has_sets else value
                 serializer = self._compiled.exact_serializer if strategy.is_exact else self._compiled.serializer
                 data = serializer.to_json(
                     value,
@@ -505,30 +511,31 @@ class Codec(Generic[T]):
                     warnings=False,
                 )
         except WRITE_ERRORS as error:
-            raise unwritable(
+            raise explain_write_error(
                 self.what, value, error, is_step_result=self._is_step_result, met_unknown_class=bool(unknown_classes)
             ) from None
         if len(data) > limits.VALUE_BYTES:
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", limits.VALUE_BYTES)
         return data
 
-    def _check(self, value: Any, classes: set[type], data: bytes, strategy: _Way) -> _Checked:
+    def _check_round_trip(self, value: Any, classes: set[type], data: bytes, strategy: _WriteStrategy) -> _CheckedJson:
         """Read the JSON `data` back, and compare the result with the validated value that it was written from.
 
         Raises:
             InvalidValueError: the value does not survive this strategy.
         """
-        if len(data) > _MANY_OBJECTS_BYTES and gc.isenabled():
-            return without_collections(self._check, value, classes, data, strategy)
+        if len(data) > _GC_PAUSE_BYTES and gc.isenabled():
+            return with_gc_paused(self._check_round_trip, value, classes, data, strategy)
         # Each level takes two brackets, so shorter JSON cannot be too deep.
         if len(data) > 2 * limits.JSON_DEPTH and is_too_deep(data):
             raise InvalidValueError(self.what, (find_problem(value) or ("$", TOO_DEEP),))
         loaded, provenance = self._read_back(value, data, strategy)
         if self._is_equality_enough(value, classes) and is_equal(value, loaded):
-            is_stable = strategy is _USUAL and classes <= PLAIN and not self._runs_user_code
-            return _Checked(data, loaded, {}, [], [], is_stable)
-        if self.annotation is Any and classes <= PLAIN:
-            # `_validated` skips this check for plain data. Run it now, to explain why the value came back unequal.
+            is_stable = strategy is _USUAL_STRATEGY and classes <= JSON_CLASSES and not self._runs_user_code
+            return _CheckedJson(data, loaded, {}, [], [], is_stable)
+        if self.annotation is Any and classes <= JSON_CLASSES:
+            # `_validate_for_writing` skips this check for plain data. Run it now, to explain why the value came back
+            # unequal.
             self._check_undeclared(value, "$", 0)
         checked = self._compare(value, loaded, data, strategy)
         if provenance is not None:
@@ -537,7 +544,7 @@ class Codec(Generic[T]):
             checked.notes["exact"] = True
         return checked
 
-    def _read_back(self, value: Any, data: bytes, strategy: _Way) -> tuple[Any, Provenance | None]:
+    def _read_back(self, value: Any, data: bytes, strategy: _WriteStrategy) -> tuple[Any, Provenance | None]:
         """Return the value that `load` will read from the JSON before it applies notes, and the provenance to store.
 
         The provenance is None if the type has no models or dataclasses.
@@ -546,94 +553,101 @@ class Codec(Generic[T]):
         if compiled is None or self.annotation is Any:
             read: Callable[[bytes], Any] = from_json
         else:
-            read = (compiled.exact if strategy.is_exact else compiled.usual).validate_json
+            read = (compiled.exact_validator if strategy.is_exact else compiled.usual_validator).validate_json
         provenance = self._provenance(value, strategy) if self.has_classes else None
         try:
-            if compiled is None or provenance is None or not compiled.members.rivals:
+            if compiled is None or provenance is None or not compiled.declared_classes.competing_classes:
                 return read(data), provenance  # No union has to choose between classes.
             if compiled.has_serializers and compiled.is_rearranged(value, data, provenance):
                 # A serializer has reordered the records, so the provenance would assign them the wrong classes.
                 provenance = Provenance()
-            loaded, is_needed = compiled.read(data, provenance, is_exact=strategy.is_exact)
+            loaded, is_needed = compiled.read_with_provenance(data, provenance, is_exact=strategy.is_exact)
         # The user's validators raise these if they expect other keys.
         except (ValueError, TypeError, LookupError) as error:
-            raise InvalidValueError(self.what, (self._unreadable(value, error),)) from None
+            raise InvalidValueError(self.what, (self._explain_unreadable(value, error),)) from None
         return loaded, provenance._replace(is_needed=is_needed)
 
     def _is_equality_enough(self, value: Any, classes: set[type]) -> bool:
         """Return whether the value has nothing that `==` overlooks, such as a time zone or the class of a dict."""
         compiled = self._compiled
         if compiled is None or self.annotation is Any:
-            return classes <= PLAIN
-        if compiled.is_simple and classes.isdisjoint(DICTS):
+            return classes <= JSON_CLASSES
+        if compiled.is_simple and classes.isdisjoint(DICT_SUBCLASSES):
             return True
         # Validation may have converted plain data to other classes, such as a string to a datetime.
-        return classes <= PLAIN and (compiled.is_simple_if_plain or classes_in(value) <= PLAIN)
+        return classes <= JSON_CLASSES and (compiled.is_simple_if_plain or classes_in(value) <= JSON_CLASSES)
 
-    def _compare(self, value: Any, loaded: Any, data: bytes, strategy: _Way) -> _Checked:
+    def _compare(self, value: Any, loaded: Any, data: bytes, strategy: _WriteStrategy) -> _CheckedJson:
         """Compare a value part by part with what was read from its JSON, to find the notes and the losses.
 
         Raises:
             InvalidValueError: the value would come back as a different one.
         """
         compiled = None if self.annotation is Any else self._compiled
-        round_trip = RoundTrip(compiled.excluded if compiled else (), self._undeclared)
-        notes: Notes = self._restoring(round_trip.compare, value, loaded)
+        round_trip = RoundTrip(compiled.excluded_fields if compiled else (), self._undeclared_paths)
+        notes: Notes = self._with_restore_errors(round_trip.compare, value, loaded)
         if compiled and (round_trip.losses or round_trip.problems):
             # If the cause is a union that picked the wrong class, report that instead.
-            compiled.members.reject_guess(self.what, census(value), loaded)
+            compiled.declared_classes.reject_swapped_classes(self.what, count_classes(value), loaded)
         if round_trip.problems:
             problem = round_trip.problems[0]
-            advice = f", {OR_CODEC}" if self._is_step_result and problem.lacks_type else ""
+            advice = f", {CODEC_ADVICE}" if self._is_step_result and problem.lacks_type else ""
             raise InvalidValueError(self.what, ((problem.path, problem.message + advice),))
         # A part may come back unequal only if writing it again produces the same JSON.
         if round_trip.changes and self.write(loaded, strategy) != data:
             raise InvalidValueError(self.what, ((round_trip.changes[0].path, "changes when it is stored as JSON"),))
-        return _Checked(data, self._restoring(restore, loaded, notes), notes, round_trip.losses, round_trip.changes)
+        return _CheckedJson(
+            data, self._with_restore_errors(restore, loaded, notes), notes, round_trip.losses, round_trip.changes
+        )
 
-    def _in_order(self, value: Any) -> Any:
+    def _with_sets_sorted(self, value: Any) -> Any:
         """Return an input with its sets in sorted order, and any other value unchanged."""
         return with_sorted_sets(value) if self._is_input and self.prepare().has_sets else value
 
-    def _provenance(self, value: Any, strategy: _Way) -> Provenance:
+    def _provenance(self, value: Any, strategy: _WriteStrategy) -> Provenance:
         """Return the provenance of a value: which classes it has where, and what the type declares about them.
 
         A class's keys are included only if its JSON may not show them, because fields are omitted or added.
         """
-        members, layout = self.prepare().members, layout_of(self._in_order(value))
-        layout_text, irregular = repr(layout), members.keys_by_class if strategy.exclude_unset else members.irregular
+        members, layout = self.prepare().declared_classes, layout_of(self._with_sets_sorted(value))
+        layout_text, irregular = (
+            repr(layout),
+            members.keys_by_class if strategy.exclude_unset else members.irregular_classes,
+        )
         # Include only the classes that occur in this value. Searching the layout's repr saves walking it.
         keys_by_class = {name: members.keys_by_class[name] for name in irregular if f"'{name}'" in layout_text}
         return Provenance(
             layout,
             members.checksum,
-            [name for name in members.rivals if f"'{name}'" in layout_text],
+            [name for name in members.competing_classes if f"'{name}'" in layout_text],
             False,
             keys_by_class,
         )
 
-    def _unreadable(self, value: Any, error: Exception) -> tuple[str, str]:
+    def _explain_unreadable(self, value: Any, error: Exception) -> tuple[str, str]:
         """Return the path and the message that explain why a value's JSON could not be read back."""
         path, reason = problems_of(error)[0] if isinstance(error, ValidationError) else ("$", repr(error))
-        if any(path.endswith(f".{name}") for _, name in (self._compiled.excluded if self._compiled else ())):
+        if any(path.endswith(f".{name}") for _, name in (self._compiled.excluded_fields if self._compiled else ())):
             return path, "is excluded from JSON, but is required; remove exclude from it, or give it a default"
         if "NaTType" in map(scalars.name_of, classes_in(value)):
             reason += "; NaT is stored as null, so declare it as 'datetime | None'"
         return find_problem(value) or (path, f"cannot be read back from JSON: {reason}")
 
-    def _validate_lazy(self, value: Any, budget: Allowance | None) -> Any:
+    def _validate_lazy(self, value: Any, budget: IteratorBudget | None) -> Any:
         """Validate a value that has iterators. They are read, within the budget, only where the type asks for items."""
-        budget = budget or Allowance(self.what, "VALUE_BYTES")
-        token = allowance.set(budget)
+        budget = budget or IteratorBudget(self.what, "VALUE_BYTES")
+        token = current_allowance.set(budget)
         try:
-            value = self.prepare().lazy.validate_python(value)
+            value = self.prepare().lazy_validator.validate_python(value)
         except ValidationError as error:
             raise InvalidValueError(self.what, problems_of(error)) from None
         finally:
-            allowance.reset(token)
-        return replace_parts(value, is_lazy, partial(self._left_lazy, budget), self.what, self.prepare().excluded)
+            current_allowance.reset(token)
+        return replace_parts(
+            value, is_lazy, partial(self._handle_unread_iterable, budget), self.what, self.prepare().excluded_fields
+        )
 
-    def _left_lazy(self, budget: Allowance, iterable: Any, path: str) -> Any:
+    def _handle_unread_iterable(self, budget: IteratorBudget, iterable: Any, path: str) -> Any:
         """Return what to write for an iterable that validation has left unread.
 
         pydantic would consume an iterator while writing it, without any limit. So the iterator of an `Iterable` field
@@ -654,13 +668,18 @@ class Codec(Generic[T]):
     def _check_undeclared(self, value: Any, path: str, depth: int) -> None:
         """Reject a value that could not come back without a declared type, before writing it consumes anything."""
         cls, problem = type(value), None
-        if cls in EXACT or cls in FROM_TEXT or scalars.name_of(cls) is not None or kind_of(value) == "array":
+        if (
+            cls in LOSSLESS_TYPES
+            or cls in PARSER_BY_CLASS
+            or scalars.name_of(cls) is not None
+            or kind_of(value) == "array"
+        ):
             return
         if depth > limits.JSON_DEPTH:
             problem = TOO_DEEP
         elif isinstance(value, float):
             problem = None if math.isfinite(value) else f"{value} {NOT_A_NUMBER}"
-        elif cls in _UNDECLARED:
+        elif cls in _UNDECLARED_CONTAINERS:
             self._check_undeclared_parts(value, path, depth)
         elif cls is not bytes and not isinstance(value, str | int | date | time):
             problem = self._problem_of_undeclared(cls)
@@ -678,25 +697,25 @@ class Codec(Generic[T]):
         if is_v1_model(cls):  # Declaring the type would not help.
             return v1_problem(cls)
         problem = f"a {cls.__name__} value cannot be stored without a declared type; annotate the function"
-        return f"{problem}, {OR_CODEC}" if self._is_step_result else problem
+        return f"{problem}, {CODEC_ADVICE}" if self._is_step_result else problem
 
 
-class OwnCodec(Codec[T]):
+class CustomCodec(Codec[T]):
     """The codec of a step with ``codec=``. The user's `StepCodec` converts values to undeclared data and back."""
 
-    __slots__ = ("_own",)
+    __slots__ = ("_step_codec",)
 
     def __init__(self, step_codec: StepCodec[T], what: str) -> None:
         super().__init__(Any, what, is_step_result=True)
-        self._own = step_codec
+        self._step_codec = step_codec
 
     def load(self, data: bytes | str) -> T:
-        return self._own.load(super().load(data))
+        return self._step_codec.load(super().load(data))
 
     def drain(self, value: Any) -> Any:
         # The user's codec may consume an iterator, so it runs here, and `dump` reuses its result.
-        return _Drained(self._own.dump(value), set()) if is_single_use(value) else value
+        return _PreparedValue(self._step_codec.dump(value), set()) if is_single_use(value) else value
 
-    def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, T]:
-        data, loaded = super().dump(value.value if type(value) is _Drained else self._own.dump(value))
-        return data, self._own.load(loaded)
+    def dump(self, value: Any, report: LossReporter | None = None) -> tuple[bytes, T]:
+        data, loaded = super().dump(value.value if type(value) is _PreparedValue else self._step_codec.dump(value))
+        return data, self._step_codec.load(loaded)

@@ -5,8 +5,8 @@ fields that it then forbids, and it does not know arrays or attrs classes. Where
 *core schema* is adapted and compiled; the user's classes are left as they are. The core schema is pydantic's internal
 description of a type, a tree of dicts that are called *nodes* here. A *record* is a model, a dataclass or a TypedDict.
 
-`Codec` gets a `CompiledType` from `compiled_type`, which caches it. `to_data` writes the values that pydantic does not
-know.
+`Codec` gets a `CompiledType` from `compiled_type`, which caches it. `to_json_data` writes the values that pydantic does
+not know.
 """
 
 from __future__ import annotations
@@ -36,67 +36,75 @@ from typing_extensions import TypedDict
 
 from osprotocol._foundation.clock import unfrozen
 from osprotocol._values.frames import arrays, scalars
-from osprotocol._values.inspection.annotations import code_of, names_in_fields
+from osprotocol._values.inspection.annotations import type_checking_names_in, underlying_function
 from osprotocol._values.inspection.kinds import fields_of, kind_of, set_field
 from osprotocol._values.redaction import ALL_SECRET
-from osprotocol._values.serialization.binary import with_any_bytes
+from osprotocol._values.serialization.binary import with_binary_support
 from osprotocol._values.serialization.core_schemas import (
-    INNER,
+    INNER_SCHEMA_KEYS,
     Node,
     UnsupportedTypeError,
-    as_text,
-    compiling,
-    drained,
-    initialized,
+    compile_lock,
+    drain_if_lazy,
+    field_paths,
     is_node,
-    iterable,
     nodes_in,
-    paths_for,
+    run_custom_init,
     schema_of,
-    wrapped,
+    serialize_json_field,
+    validate_iterable,
+    wrap_node,
 )
 from osprotocol._values.serialization.json_schema import json_schema
-from osprotocol._values.serialization.members import TAG, Members, with_tags
-from osprotocol._values.serialization.provenance import ORDER, Provenance, layout_of
+from osprotocol._values.serialization.members import CLASS_TAG, DeclaredClasses, with_tags
+from osprotocol._values.serialization.provenance import ORDER_LABEL, Provenance, layout_of
 from osprotocol._values.serialization.pydantic_v1 import is_v1_model, reject_v1_value, v1_class_of, v1_problem
 from osprotocol.documents import Document
 
 Purpose: TypeAlias = Literal["usual", "exact", "lazy"]
-"""Which validator a schema is adapted for: `CompiledType.usual`, `CompiledType.exact` or `CompiledType.lazy`."""
+"""Which validator a schema is adapted for: `CompiledType.usual_validator`, `CompiledType.exact_validator` or
+`CompiledType.lazy_validator`."""
 
-_SECRET: Final = re.compile("'writeOnly': True|'format': 'password'")
+_SECRET_KEYWORDS: Final = re.compile("'writeOnly': True|'format': 'password'")
 """Finds the keywords that declare a secret in the `repr` of a schema."""
 _COLLECTIONS: Final = ("list", "tuple", "set", "frozenset", "deque")
-_SIMPLE: Final = frozenset(
+_SIMPLE_NODES: Final = frozenset(
     (
         *("int", "float", "str", "bool", "none", "date", "uuid", "literal", "list", "tuple", "dict", "nullable"),
         *("default", "typed-dict", "typed-dict-field"),
     )
 )
 """The node types whose valid values have nothing that `==` overlooks, such as a time zone."""
-_SIMPLE_IF_PLAIN: Final = _SIMPLE - {"default"} | {"any"}
+_SIMPLE_IF_PLAIN_NODES: Final = _SIMPLE_NODES - {"default"} | {"any"}
 """The same for input that has only JSON's own values. Under ``any`` they stay so, but a default may be anything."""
 _RECORDS: Final = ("model", "dataclass", "typed-dict")
-_ALWAYS: Final = (*_RECORDS, "model-fields", "dataclass-args", "model-field", "dataclass-field", "typed-dict-field")
+_UNCONDITIONAL_NODES: Final = (
+    *_RECORDS,
+    "model-fields",
+    "dataclass-args",
+    "model-field",
+    "dataclass-field",
+    "typed-dict-field",
+)
 """The node types whose inner schemas apply to every value, unlike those of an optional value or a list."""
-_CHECKED: Final = [
-    key for key in INNER if key not in ("python_schema", "strict_schema", "serialization", "definitions")
+_CHECKED_KEYS: Final = [
+    key for key in INNER_SCHEMA_KEYS if key not in ("python_schema", "strict_schema", "serialization", "definitions")
 ]
 """The keys of the inner schemas that read stored JSON. A definition is checked where it is referred to."""
 
 
-class _Position(NamedTuple):
+class _NodeContext(NamedTuple):
     """What the enclosing nodes imply for a node, while `CompiledType._check` looks for unstorable parts.
 
     Attributes:
-        is_always: every value of the type has this part. If the part is unstorable, so is the type.
+        is_in_every_value: every value of the type has this part. If the part is unstorable, so is the type.
         is_lenient: an enclosing class allows arbitrary types, or an enclosing validator may convert the value.
     """
 
-    is_always: bool = True
+    is_in_every_value: bool = True
     is_lenient: bool = False
 
-    def inside(self, node: Node) -> _Position:
+    def inside(self, node: Node) -> _NodeContext:
         """Return the context for the inner schemas of `node`, given that this is the context of `node` itself."""
         kind = str(node.get("type"))
         cls = node.get("cls")
@@ -104,32 +112,36 @@ class _Position(NamedTuple):
         may_convert = kind.startswith("function-") and kind != "function-after"
         allows_any_class = kind != "typed-dict" and bool(config.get("arbitrary_types_allowed"))
         has_fixed_parts = (
-            kind in (*_ALWAYS, "definitions", "lax-or-strict", "tuple") and "variadic_item_index" not in node
+            kind in (*_UNCONDITIONAL_NODES, "definitions", "lax-or-strict", "tuple")
+            and "variadic_item_index" not in node
         )
-        writes_all_parts = has_fixed_parts and node.get("required", True) and _writer_of(node) is None
-        return _Position(self.is_always and writes_all_parts, self.is_lenient or may_convert or allows_any_class)
+        writes_all_parts = has_fixed_parts and node.get("required", True) and _serializer_of(node) is None
+        return _NodeContext(
+            self.is_in_every_value and writes_all_parts, self.is_lenient or may_convert or allows_any_class
+        )
 
 
 class CompiledType:
     """The validators and serializers of one type, and facts about the type that let `Codec` skip work.
 
-    The constructor walks the schema twice: `_check` looks for parts that cannot be stored, and `_adapted` builds the
+    The constructor walks the schema twice: `_check` looks for parts that cannot be stored, and `_adapt` builds the
     adapted copy. The flags below are set as side effects of those walks.
 
     Attributes:
         schema: pydantic's own core schema, not adapted.
         json_schema: a cached function that returns the JSON Schema, which is shared and must not be changed.
-        usual: the validator for Python data and for most JSON. It accepts both aliases and field names.
+        usual_validator: the validator for Python data and for most JSON. It accepts both aliases and field names.
         serializer: writes JSON. Pass it ``fallback=to_data``.
-        excluded: the fields that may be left out of JSON, as (class, name). The class of a TypedDict is `dict`.
-        needs_exact: the reasons why `usual` may misread what was written: ``names`` if a key of one field is also a key
-            of another, and ``init`` if a constructor computes or skips fields. Empty if there are none.
-        obstacle: why no value can be stored, although the type can validate values; None if nothing prevents it.
+        excluded_fields: the fields that may be left out of JSON, as (class, name). The class of a TypedDict is `dict`.
+        needs_exact: the reasons why `usual_validator` may misread what was written: ``names`` if a key of one field is
+            also a key of another, and ``init`` if a constructor computes or skips fields. Empty if there are none.
+        unstorable_reason: why no value can be stored, although the type can validate values; None if nothing prevents
+            it.
         v1_class: a `pydantic.v1` class that every value would contain, so that no value is valid; usually None.
         is_simple: whether `==` is enough to show that a value came back the same.
         is_simple_if_plain: the same, for a value that had only JSON's own classes before validation.
         has_classes: whether the type contains a model or a dataclass.
-        has_iterables: whether it contains an `Iterable`, which only `lazy` validates as pydantic does.
+        has_iterables: whether it contains an `Iterable`, which only `lazy_validator` validates as pydantic does.
         has_optional_keys: whether it contains a TypedDict with optional keys.
         has_own_json: whether a record's JSON is not simply that of its fields' values, as with a `Json[...]` field.
         has_serializers: whether a serializer function writes some part.
@@ -142,59 +154,59 @@ class CompiledType:
     """
 
     def __init__(self, annotation: Any) -> None:
-        self.excluded: set[tuple[type, str]] = set()
+        self.excluded_fields: set[tuple[type, str]] = set()
         self.needs_exact: set[str] = set()
         self.has_iterables = self.has_own_json = self.has_serializers = self.has_user_serializers = False
         self.has_sets = self.may_list_sets = self.has_optional_keys = False
         self.is_simple = self.is_simple_if_plain = True
-        self.obstacle: str | None = None
+        self.unstorable_reason: str | None = None
         self.v1_class: type | None = None
         self._classes: set[type] = set()
         self.schema, adapter = schema_of(annotation)
         self.json_schema = cache(partial(json_schema, self.schema))
         config = getattr(adapter, "_config", None) or {}
         self._config = cast(CoreConfig, {key: config[key] for key in config.keys() & CoreConfig.__annotations__.keys()})
-        self._check(self.schema, _Position(), seen=set())
-        adapted = self._adapted(self.schema, "usual", None)
-        self.has_classes, self._tagged = bool(self._classes), cache(self._compile_tagged)
+        self._check(self.schema, _NodeContext(), seen=set())
+        adapted = self._adapt(self.schema, "usual", None)
+        self.has_classes, self._tagged_validator = bool(self._classes), cache(self._compile_tagged)
         # If nothing needed adapting, reuse what pydantic has already compiled.
         if adapted is self.schema and adapter is not None:
-            self.usual: Any = adapter.validator
+            self.usual_validator: Any = adapter.validator
             self.serializer: SchemaSerializer = adapter.serializer
         else:
-            self.usual = self._compile(SchemaValidator, adapted)
+            self.usual_validator = self._compile(SchemaValidator, adapted)
             self.serializer = self._compile(SchemaSerializer, adapted)
 
     @cached_property
-    def exact(self) -> SchemaValidator:
-        """The validator for JSON that `usual` would misread.
+    def exact_validator(self) -> SchemaValidator:
+        """The validator for JSON that `usual_validator` would misread.
 
         It reads each field by the key that it was written with, and keeps the stored values of fields that `__init__`
         or `__post_init__` would compute again.
         """
-        return cast(SchemaValidator, self._compile(SchemaValidator, self._adapted(self.schema, "exact", None)))
+        return cast(SchemaValidator, self._compile(SchemaValidator, self._adapt(self.schema, "exact", None)))
 
     @cached_property
     def exact_serializer(self) -> SchemaSerializer:
-        """The serializer that goes with `exact`. It also writes the dataclass fields that pydantic ignores."""
-        return cast(SchemaSerializer, self._compile(SchemaSerializer, self._adapted(self.schema, "exact", None)))
+        """The serializer for `exact_validator`. It also writes the dataclass fields that pydantic ignores."""
+        return cast(SchemaSerializer, self._compile(SchemaSerializer, self._adapt(self.schema, "exact", None)))
 
     @cached_property
-    def lazy(self) -> SchemaValidator:
+    def lazy_validator(self) -> SchemaValidator:
         """The validator for Python data that contains iterators.
 
         It reads an iterator only where the type asks for a collection, and within the budget that the caller has put in
         the context variable `allowance`.
         """
-        return cast(SchemaValidator, self._compile(SchemaValidator, self._adapted(self.schema, "lazy", None)))
+        return cast(SchemaValidator, self._compile(SchemaValidator, self._adapt(self.schema, "lazy", None)))
 
     @cached_property
-    def members(self) -> Members:
+    def declared_classes(self) -> DeclaredClasses:
         """The index of the type's models and dataclasses."""
-        return Members(self.schema)
+        return DeclaredClasses(self.schema)
 
     @cached_property
-    def secrets(self) -> dict[str, Any] | None:
+    def secrets_schema(self) -> dict[str, Any] | None:
         """The type's JSON Schema if it may declare a secret; otherwise None.
 
         If no JSON Schema can be generated, a type that may have a secret counts as secret as a whole.
@@ -203,28 +215,29 @@ class CompiledType:
             schema = self.json_schema(with_extensions=True)
         # Generating the schema runs the type's own hooks, and a value can be stored without a schema.
         except Exception:  # noqa: BLE001
-            return dict(ALL_SECRET) if _SECRET.search(repr(self.schema)) else None
-        return schema if _SECRET.search(repr(schema)) else None
+            return dict(ALL_SECRET) if _SECRET_KEYWORDS.search(repr(self.schema)) else None
+        return schema if _SECRET_KEYWORDS.search(repr(schema)) else None
 
-    def read(self, data: str | bytes, provenance: Provenance, *, is_exact: bool) -> tuple[Any, bool]:
+    def read_with_provenance(self, data: str | bytes, provenance: Provenance, *, is_exact: bool) -> tuple[Any, bool]:
         """Read JSON so that each union gets the class that was written, according to the provenance.
 
         pydantic's own choice is tried first. If its classes differ from the provenance, each JSON object is tagged with
         the name of its class, and read by a validator that obeys the tags.
 
-        Return the value, and whether the tags were needed to get it. `is_exact` selects `exact` instead of `usual`.
+        Return the value, and whether the tags were needed to get it. `is_exact` selects `exact_validator` instead of
+        `usual_validator`.
         """
         untagged_layout = None
         with suppress(ValidationError):
-            value = (self.exact if is_exact else self.usual).validate_json(data)
+            value = (self.exact_validator if is_exact else self.usual_validator).validate_json(data)
             if (untagged_layout := layout_of(value)) == provenance.layout:
                 return value, False
         tree = from_json(data)
-        self.members.tag(tree, provenance)
+        self.declared_classes.tag(tree, provenance)
         # If no object could be tagged, for example because the classes were renamed, pydantic's choice stands.
-        if TAG.encode() not in (tagged_json := to_json(tree)) and untagged_layout is not None:
+        if CLASS_TAG.encode() not in (tagged_json := to_json(tree)) and untagged_layout is not None:
             return value, False
-        tagged_value = self._tagged("exact" if is_exact else "usual").validate_json(tagged_json)
+        tagged_value = self._tagged_validator("exact" if is_exact else "usual").validate_json(tagged_json)
         return (value, False) if layout_of(tagged_value) == untagged_layout else (tagged_value, True)
 
     def is_rearranged(self, value: Any, data: bytes, provenance: Provenance) -> bool:
@@ -232,21 +245,21 @@ class CompiledType:
 
         The JSON is read with the classes that the provenance assigns by position, and compared with the value.
         """
-        if repr(ORDER) not in repr(provenance.layout):
+        if repr(ORDER_LABEL) not in repr(provenance.layout):
             return False  # No place in the value mixes classes, so the order does not matter.
-        self.members.tag(tree := from_json(data), provenance)
+        self.declared_classes.tag(tree := from_json(data), provenance)
         with suppress(ValueError, TypeError):
-            return bool(self._tagged("usual").validate_json(to_json(tree)) != value)
+            return bool(self._tagged_validator("usual").validate_json(to_json(tree)) != value)
         return True
 
     def _compile_tagged(self, purpose: Purpose) -> Any:
-        return self._compile(SchemaValidator, with_tags(self._adapted(self.schema, purpose, None)))
+        return self._compile(SchemaValidator, with_tags(self._adapt(self.schema, purpose, None)))
 
     def _compile(self, compiler: Any, schema: Node) -> Any:
         """Compile an adapted schema with `compiler`, which is `SchemaValidator` or `SchemaSerializer`."""
         # For a class that is marked complete, pydantic reuses the class's own validator or serializer, and would ignore
         # our changes to its schema. So the mark is removed while compiling.
-        with compiling:
+        with compile_lock:
             complete_classes = [cls for cls in self._classes if vars(cls).get("__pydantic_complete__")]
             try:
                 for cls in complete_classes:
@@ -258,64 +271,64 @@ class CompiledType:
 
     # ------------------------------------------------------------ what cannot be stored
 
-    def _check(self, node: Node, context: _Position, seen: set[tuple[str, _Position]]) -> None:
-        """Look for parts of a schema that cannot be stored, and set `obstacle`, `v1_class` and `has_optional_keys`.
+    def _check(self, node: Node, context: _NodeContext, seen: set[tuple[str, _NodeContext]]) -> None:
+        """Inspect a schema, and set `unstorable_reason`, `v1_class` and `has_optional_keys` from its parts.
 
         `seen` holds the references that were already followed, so that recursive types end.
         """
         kind = node.get("type")
-        serializer = _writer_of(node)
+        serializer = _serializer_of(node)
         self.has_optional_keys |= node.get("required") is False
         if kind == "definition-ref" and (node["schema_ref"], context) not in seen:
             seen.add((node["schema_ref"], context))
             self._check(self._definition(node["schema_ref"]), context, seen)
         elif getattr(serializer, "__name__", "").startswith("_serialize_secret"):
-            if context.is_always:
-                self.obstacle = "it has a secret, and secrets are not stored"
+            if context.is_in_every_value:
+                self.unstorable_reason = "it has a secret, and secrets are not stored"
         elif kind in ("callable", "is-subclass"):
-            if context.is_always and serializer is None:
-                self.obstacle = "a function or class has no JSON form"
+            if context.is_in_every_value and serializer is None:
+                self.unstorable_reason = "a function or class has no JSON form"
         elif kind == "is-instance":
             self._check_class(node, context)
-        elif context.is_always and (v1_class := v1_class_of(node)):
+        elif context.is_in_every_value and (v1_class := v1_class_of(node)):
             self.v1_class = v1_class
         else:
             inner_context = context.inside(node)
-            for inner in nodes_in([node.get(key) for key in _CHECKED]):
+            for inner in nodes_in([node.get(key) for key in _CHECKED_KEYS]):
                 self._check(inner, inner_context, seen)
 
     def _definition(self, ref: str) -> Node:
         return next(node for node in self.schema["definitions"] if node.get("ref") == ref)
 
-    def _check_class(self, node: Node, context: _Position) -> None:
+    def _check_class(self, node: Node, context: _NodeContext) -> None:
         """Check a class that pydantic can only test with `isinstance`.
 
         A class without a JSON form is rejected. Where arbitrary types are allowed, it is tolerated instead, and becomes
-        the `obstacle` only if every value would contain it.
+        the `unstorable_reason` only if every value would contain it.
         """
         cls = node["cls"]
         if hasattr(cls, "__attrs_attrs__"):
             compiled_fields = _check_attrs(cls)
             self.has_user_serializers |= compiled_fields is not None and compiled_fields.has_user_serializers
             return
-        if _converter(cls) is not None or _writer_of(node) is not None:
+        if _converter(cls) is not None or _serializer_of(node) is not None:
             return
         obstacle = f"{getattr(cls, '__name__', cls)} has no JSON form"
         if not context.is_lenient:
             raise UnsupportedTypeError(obstacle)
-        if context.is_always:
-            self.obstacle = obstacle
+        if context.is_in_every_value:
+            self.unstorable_reason = obstacle
 
     # ------------------------------------------------------------------------- adapting
 
-    def _adapted(self, part: Any, purpose: Purpose, owner: Node | None) -> Any:
+    def _adapt(self, part: Any, purpose: Purpose, owner: Node | None) -> Any:
         """Return an adapted copy of a node or a collection of nodes, or the same object if nothing needs to change.
 
         Inner nodes are adapted first. `owner` is the nearest enclosing record, whose configuration applies to its
         fields.
         """
         if isinstance(part, list | tuple):
-            adapted_items = [self._adapted(item, purpose, owner) for item in part]
+            adapted_items = [self._adapt(item, purpose, owner) for item in part]
             return (
                 part
                 if all(new is old for new, old in zip(adapted_items, part, strict=True))
@@ -326,57 +339,57 @@ class CompiledType:
         if part.get("type") in _RECORDS:
             owner = part
             self._classes |= {part["cls"]} if part["type"] != "typed-dict" else set()
-        keys = [key for key in INNER if key in part] if is_node(part) else part
-        changed_by_key = {
-            key: new for key in keys if (new := self._adapted(part[key], purpose, owner)) is not part[key]
-        }
+        keys = [key for key in INNER_SCHEMA_KEYS if key in part] if is_node(part) else part
+        changed_by_key = {key: new for key in keys if (new := self._adapt(part[key], purpose, owner)) is not part[key]}
         node = {**part, **changed_by_key} if changed_by_key else part
         if not is_node(part):
             return node
-        return self._node(_rejecting_v1(node), purpose, owner or {})
+        return self._adapt_node(_rejecting_v1(node), purpose, owner or {})
 
-    def _node(self, node: Node, purpose: Purpose, owner: Node) -> Node:
+    def _adapt_node(self, node: Node, purpose: Purpose, owner: Node) -> Node:
         """Adapt one node whose inner nodes are already adapted, and update the flags that describe the type."""
         kind = node.get("type")
         has_untyped_items = kind in ("list", "dict") and not node.keys() & {"items_schema", "values_schema"}
-        self.is_simple &= kind in _SIMPLE and not has_untyped_items and "extras_schema" not in node
-        self.is_simple_if_plain &= kind in _SIMPLE_IF_PLAIN and "extras_schema" not in node
+        self.is_simple &= kind in _SIMPLE_NODES and not has_untyped_items and "extras_schema" not in node
+        self.is_simple_if_plain &= kind in _SIMPLE_IF_PLAIN_NODES and "extras_schema" not in node
         self.has_sets |= kind in ("set", "frozenset")
         self.may_list_sets |= kind in ("list", "tuple", "deque", "generator")
         self.has_serializers |= "function" in node.get("serialization", ())
-        self.has_user_serializers |= _is_from_user(_writer_of(node))
+        self.has_user_serializers |= _is_from_user(_serializer_of(node))
         if kind == "is-instance" and (convert := _converter(node["cls"])) is not None:
             inherited: Node = {key: node[key] for key in ("ref", "serialization") if key in node}
             return {**core_schema.no_info_plain_validator_function(convert), **inherited}
         # pydantic reads a Json[...] field from a string but writes the parsed value, so write a string instead.
         if kind == "json" and "serialization" not in node:
             self.has_own_json = True
-            serializer = core_schema.wrap_serializer_function_ser_schema(as_text, schema=node.get("schema"))
+            serializer = core_schema.wrap_serializer_function_ser_schema(
+                serialize_json_field, schema=node.get("schema")
+            )
             return {**node, "serialization": serializer}
         # An Iterable is stored as a list.
         if kind == "generator":
             list_node, self.has_iterables = {**node, "type": "list"}, True
             return (
-                wrapped(list_node, partial(core_schema.no_info_wrap_validator_function, iterable))
+                wrap_node(list_node, partial(core_schema.no_info_wrap_validator_function, validate_iterable))
                 if purpose == "lazy"
                 else list_node
             )
         if kind in _COLLECTIONS and purpose == "lazy" and not node.get("strict"):
-            return wrapped(node, partial(core_schema.no_info_before_validator_function, drained))
+            return wrap_node(node, partial(core_schema.no_info_before_validator_function, drain_if_lazy))
         if kind in ("model-fields", "dataclass-args", "typed-dict"):
-            node = self._fields(node, purpose, owner)
+            node = self._adapt_fields(node, purpose, owner)
         if kind in _RECORDS:
-            return self._record(node, purpose)
+            return self._adapt_record(node, purpose)
         return node
 
-    def _fields(self, node: Node, purpose: Purpose, owner: Node) -> Node:
+    def _adapt_fields(self, node: Node, purpose: Purpose, owner: Node) -> Node:
         """Adapt the fields of a record, so that each is read by any key that it may have been written with."""
         config = owner.get("config", {})
         declared = node["fields"]
         # A dataclass has a list of fields; other records have a dict.
         fields = declared if isinstance(declared, dict) else {field["name"]: field for field in declared}
         cls = dict if node["type"] == "typed-dict" else owner.get("cls", dict)
-        adapted = {name: self._field(cls, name, field, purpose) for name, field in fields.items()}
+        adapted = {name: self._adapt_field(cls, name, field, purpose) for name, field in fields.items()}
         for name, paths in self._aliases(fields, config, purpose).items():
             adapted[name] = {**adapted[name], "validation_alias": paths}
         if any(adapted[name] is not field for name, field in fields.items()):
@@ -388,10 +401,13 @@ class CompiledType:
             node = {**node, "computed_fields": []}
         return node
 
-    def _field(self, cls: type, name: str, field: Node, purpose: Purpose) -> Node:
-        """Record whether pydantic skips a field when writing or reading. For `exact`, make ``init=False`` readable."""
+    def _adapt_field(self, cls: type, name: str, field: Node, purpose: Purpose) -> Node:
+        """Record whether pydantic skips a field when writing or reading.
+
+        For `exact_validator`, also make a field with ``init=False`` readable.
+        """
         if field.get("serialization_exclude") or field.get("serialization_exclude_if"):
-            self.excluded.add((cls, name))
+            self.excluded_fields.add((cls, name))
         if field.get("init") is False:
             self.needs_exact.add("init")
             if purpose == "exact":
@@ -405,7 +421,7 @@ class CompiledType:
         prefers: if field ``a`` has the alias ``b`` and field ``b`` has the alias ``a``, neither may fall back on its
         name. Such a clash is recorded in `needs_exact`.
         """
-        paths_by_name = {name: paths_for(name, field, config) for name, field in fields.items()}
+        paths_by_name = {name: field_paths(name, field, config) for name, field in fields.items()}
         preferred = "exact" if purpose == "exact" else "usual"
         aliases = {}
         for name, paths in paths_by_name.items():
@@ -419,8 +435,8 @@ class CompiledType:
             aliases[name] = paths[preferred] + usable_fallbacks
         return aliases
 
-    def _record(self, node: Node, purpose: Purpose) -> Node:
-        """Adapt the node of a record. For `exact`, keep its constructor from changing the stored fields."""
+    def _adapt_record(self, node: Node, purpose: Purpose) -> Node:
+        """Adapt the node of a record. For `exact_validator`, keep its constructor from changing the stored fields."""
         config = node.get("config", {})
         self.is_simple &= "allow" not in (node.get("extra_behavior"), config.get("extra_fields_behavior"))
         self.has_own_json |= config.get("ser_json_bytes", "utf8") != "utf8"
@@ -430,13 +446,13 @@ class CompiledType:
         if node.get("custom_init") and not node.get("root_model"):
             self.needs_exact.add("init")
             if purpose == "exact":
-                after = partial(core_schema.no_info_after_validator_function, initialized)
-                return wrapped({**node, "custom_init": False}, after)
+                after = partial(core_schema.no_info_after_validator_function, run_custom_init)
+                return wrap_node({**node, "custom_init": False}, after)
         if node["type"] == "dataclass":
             if _ignored_fields(node):
                 self.needs_exact.add("init")
             if purpose == "exact":
-                return _keeping_fields(node)
+                return _keep_stored_fields(node)
         return node
 
 
@@ -461,7 +477,7 @@ def _rejecting_v1(node: Node) -> Node:
     return {**node, "steps": [core_schema.no_info_plain_validator_function(partial(reject_v1_value, cls))]}
 
 
-def _writer_of(node: Node) -> Any:
+def _serializer_of(node: Node) -> Any:
     """Return a node's custom serializer function; None if it has none."""
     return node.get("serialization", {}).get("function")
 
@@ -470,7 +486,7 @@ def _is_from_user(serializer: Any) -> bool:
     """Return whether a serializer function comes from neither pydantic nor this library."""
     if serializer is None:
         return False
-    library = str(getattr(code_of(serializer), "__module__", "")).partition(".")[0]
+    library = str(getattr(underlying_function(serializer), "__module__", "")).partition(".")[0]
     return library not in ("pydantic", "osprotocol")
 
 
@@ -485,7 +501,7 @@ def _ignored_fields(node: Node) -> list[str]:
     )
 
 
-def _keeping_fields(node: Node) -> Node:
+def _keep_stored_fields(node: Node) -> Node:
     """Return a dataclass node that stores all fields, and keeps their stored values although `__post_init__` runs.
 
     One validator saves the fields before the instance is created, and another sets them again afterwards. They share a
@@ -507,24 +523,24 @@ def _keeping_fields(node: Node) -> Node:
         return record
 
     inner = {**node, "schema": core_schema.no_info_after_validator_function(remember, args)}
-    return wrapped(inner, partial(core_schema.no_info_after_validator_function, put_back))
+    return wrap_node(inner, partial(core_schema.no_info_after_validator_function, put_back))
 
 
 def _added_field(cls: type, name: str) -> Any:
     """Return a schema for a dataclass field that pydantic ignores.
 
     Return None if the field's type cannot be stored; `__post_init__` then computes the field as usual. A field that is
-    absent from the JSON is read as `dataclasses.MISSING`, which `_keeping_fields` drops.
+    absent from the JSON is read as `dataclasses.MISSING`, which `_keep_stored_fields` drops.
     """
     try:
         compiled = CompiledType(
-            get_type_hints(cls, localns={**names_in_fields(cls), cls.__name__: cls}, include_extras=True)[name]
+            get_type_hints(cls, localns={**type_checking_names_in(cls), cls.__name__: cls}, include_extras=True)[name]
         )
     except (NameError, UnsupportedTypeError):
         return None
-    write = partial(compiled.serializer.to_python, mode="json", fallback=to_data, warnings=False)
+    write = partial(compiled.serializer.to_python, mode="json", fallback=to_json_data, warnings=False)
     schema = core_schema.no_info_plain_validator_function(
-        lambda data: compiled.usual.validate_json(to_json(data)),
+        lambda data: compiled.usual_validator.validate_json(to_json(data)),
         serialization=core_schema.plain_serializer_function_ser_schema(write),
     )
     return core_schema.dataclass_field(
@@ -543,21 +559,21 @@ def _converter(cls: Any) -> Callable[[Any], Any] | None:
     if (real := unfrozen(cls)) in (unfrozen(date), unfrozen(datetime)):
         return SchemaValidator({"type": real.__name__}).validate_python
     if arrays.name_of(cls) is not None:
-        return partial(_array, cls)
+        return partial(_to_array, cls)
     if scalars.name_of(cls) is not None:
         return partial(scalars.convert, cls)
-    return partial(_record, cls) if cls is SimpleNamespace or hasattr(cls, "__attrs_attrs__") else None
+    return partial(_to_record, cls) if cls is SimpleNamespace or hasattr(cls, "__attrs_attrs__") else None
 
 
-def _array(cls: type, value: Any) -> Any:
+def _to_array(cls: type, value: Any) -> Any:
     """Return an array or frame of a class, decoding it first if it is given as a data URL."""
-    array = arrays.from_text(value) if isinstance(value, str) else value
+    array = arrays.from_data_url(value) if isinstance(value, str) else value
     if not isinstance(array, cls):
         raise ValueError(f"must be a {arrays.name_of(cls)}, not a {type(array).__name__}")
     return array
 
 
-def _record(cls: Any, value: Any) -> Any:
+def _to_record(cls: Any, value: Any) -> Any:
     """Build a `SimpleNamespace` or an instance of an attrs class from a dict. An instance is returned unchanged.
 
     The attrs constructor is bypassed, so that converters do not run again on values that they have already converted.
@@ -569,7 +585,10 @@ def _record(cls: Any, value: Any) -> Any:
         raise ValueError(f"must be a {cls.__name__}")
     if cls is SimpleNamespace:
         return SimpleNamespace(**value)
-    fields, instance = _compiled_attrs(cls).usual.validate_json(to_json(value, fallback=to_data)), object.__new__(cls)
+    fields, instance = (
+        _compiled_attrs(cls).usual_validator.validate_json(to_json(value, fallback=to_json_data)),
+        object.__new__(cls),
+    )
     attrs = sys.modules["attr"]
     for field in cls.__attrs_attrs__:
         part = fields.get(field.name, field.default)
@@ -586,37 +605,37 @@ def _record(cls: Any, value: Any) -> Any:
     return instance
 
 
-_checking: set[type] = set()
+_attrs_in_progress: set[type] = set()
 """The attrs classes whose fields are being compiled, to end recursion. The lock `compiling` guards it."""
 
 
 def _check_attrs(cls: type) -> CompiledType | None:
     """Compile the fields of an attrs class. Return None if that is under way, because the class contains itself."""
-    with compiling:
-        if cls in _checking:
+    with compile_lock:
+        if cls in _attrs_in_progress:
             return None
-        _checking.add(cls)
+        _attrs_in_progress.add(cls)
         try:
             return _compiled_attrs(cls)
         finally:
-            _checking.remove(cls)
+            _attrs_in_progress.remove(cls)
 
 
 @lru_cache(maxsize=256)
 def _compiled_attrs(cls: Any) -> CompiledType:
     """Return the compiled form of a TypedDict that has the fields of an attrs class."""
     try:
-        hints = get_type_hints(cls, localns={**names_in_fields(cls), cls.__name__: cls}, include_extras=True)
+        hints = get_type_hints(cls, localns={**type_checking_names_in(cls), cls.__name__: cls}, include_extras=True)
     except NameError as error:
         raise UnsupportedTypeError(f"the name {error.name!r} in {cls.__name__} is not defined") from None
     nothing, type_by_name = sys.modules["attr"].NOTHING, {}
     for field in cls.__attrs_attrs__:
-        field_type = with_any_bytes(hints.get(field.name, field.type or Any))
+        field_type = with_binary_support(hints.get(field.name, field.type or Any))
         type_by_name[field.name] = field_type if field.init and field.default is nothing else NotRequired[field_type]
     return CompiledType(cast(Any, TypedDict)(cls.__name__, type_by_name))
 
 
-def to_data(value: Any, unknown_classes: list[type] | None = None) -> Any:
+def to_json_data(value: Any, unknown_classes: list[type] | None = None) -> Any:
     """Return the JSON data for a value that pydantic cannot write. Serializers take this as their ``fallback``.
 
     A class that is not known here either is appended to `unknown_classes`. The caller needs that to learn the cause,
@@ -629,10 +648,13 @@ def to_data(value: Any, unknown_classes: list[type] | None = None) -> Any:
     if scalars.name_of(cls) is not None:
         return scalars.to_data(value)
     if kind_of(value) == "array":
-        return arrays.to_text(value)
+        return arrays.to_data_url(value)
     if hasattr(cls, "__attrs_attrs__"):
         return _compiled_attrs(cls).serializer.to_python(
-            fields_of(value), mode="json", fallback=partial(to_data, unknown_classes=unknown_classes), warnings=False
+            fields_of(value),
+            mode="json",
+            fallback=partial(to_json_data, unknown_classes=unknown_classes),
+            warnings=False,
         )
     if isinstance(value, Document):
         return value.to_json()

@@ -18,25 +18,25 @@ from pydantic import ConfigDict, TypeAdapter
 from pydantic.errors import PydanticUndefinedAnnotation, PydanticUserError
 from pydantic_core import SchemaError, to_json
 
-from osprotocol._values.inspection.annotations import names_in_fields
+from osprotocol._values.inspection.annotations import type_checking_names_in
 from osprotocol._values.inspection.kinds import fields_of, kind_of, set_field
-from osprotocol._values.iterators import Allowance, Drained, is_lazy
-from osprotocol._values.serialization.binary import with_any_bytes
+from osprotocol._values.iterators import Drained, IteratorBudget, is_lazy
+from osprotocol._values.serialization.binary import with_binary_support
 from osprotocol.errors import LimitExceededError
 
 Node: TypeAlias = dict[str, Any]
 """One dict in a core schema."""
 
-allowance: ContextVar[Allowance] = ContextVar("osprotocol_allowance")
-"""The budget for the iterators in the value that `CompiledType.lazy` is validating."""
+current_allowance: ContextVar[IteratorBudget] = ContextVar("osprotocol_allowance")
+"""The budget for the iterators in the value that `CompiledType.lazy_validator` is validating."""
 
-INNER: Final = (
+INNER_SCHEMA_KEYS: Final = (
     *("schema", "items_schema", "keys_schema", "values_schema", "extras_schema", "arguments_schema", "return_schema"),
     *("lax_schema", "strict_schema", "json_schema", "python_schema", "steps", "definitions", "choices", "fields"),
     "serialization",
 )
 """The keys under which a node holds other nodes."""
-compiling = threading.RLock()
+compile_lock = threading.RLock()
 """The lock to hold while pydantic's global state, or that of a user's class, is temporarily patched."""
 
 
@@ -54,17 +54,19 @@ def schema_of(annotation: Any) -> tuple[Node, TypeAdapter[Any] | None]:
     """
     try:
         try:
-            adapter = annotation if isinstance(annotation, TypeAdapter) else TypeAdapter(with_any_bytes(annotation))
+            adapter = (
+                annotation if isinstance(annotation, TypeAdapter) else TypeAdapter(with_binary_support(annotation))
+            )
             if not adapter.pydantic_complete:
-                adapter.rebuild(raise_errors=True, _types_namespace=names_in_fields(annotation))
+                adapter.rebuild(raise_errors=True, _types_namespace=type_checking_names_in(annotation))
             return cast(Node, adapter.core_schema), adapter
         except PydanticUserError:
             # TypeAdapter accepts no config for a dataclass itself, so wrap the type in a list, and unwrap its schema
             # below.
-            with _typing_typed_dicts():
-                list_type: Any = list[with_any_bytes(annotation)]  # type: ignore[misc]
+            with _allow_typing_typed_dict():
+                list_type: Any = list[with_binary_support(annotation)]  # type: ignore[misc]
                 list_adapter: TypeAdapter[Any] = TypeAdapter(list_type, config=ConfigDict(arbitrary_types_allowed=True))
-                list_adapter.rebuild(raise_errors=True, _types_namespace=names_in_fields(annotation))
+                list_adapter.rebuild(raise_errors=True, _types_namespace=type_checking_names_in(annotation))
             schema = cast(Node, list_adapter.core_schema)
     except (PydanticUndefinedAnnotation, NameError) as error:
         raise UnsupportedTypeError(f"the name {error.name!r} in it is not defined; import it in the module") from None
@@ -76,13 +78,13 @@ def schema_of(annotation: Any) -> tuple[Node, TypeAdapter[Any] | None]:
 
 
 @contextmanager
-def _typing_typed_dicts() -> Iterator[None]:
+def _allow_typing_typed_dict() -> Iterator[None]:
     """Make pydantic accept `typing.TypedDict` within the block, by patching a private flag.
 
     On Python 3.11, pydantic rejects that class because it cannot see the configuration of its bases.
     """
     module: Any = sys.modules.get("pydantic._internal._generate_schema")
-    with compiling:
+    with compile_lock:
         if getattr(module, "_SUPPORTS_TYPEDDICT", True):
             yield
             return
@@ -124,18 +126,18 @@ def nodes_in(part: Any) -> Iterator[Node]:
             yield from nodes_in(item)
 
 
-def paths_of(alias: Any) -> list[list[Any]]:
+def alias_paths(alias: Any) -> list[list[Any]]:
     """Return a validation alias as a list of paths. pydantic spells it as a key, a path, or a list of paths."""
     return [[alias]] if isinstance(alias, str) else alias if isinstance(alias[0], list) else [alias]
 
 
-def paths_for(name: str, field: Node, config: Node) -> dict[str, list[list[Any]]]:
+def field_paths(name: str, field: Node, config: Node) -> dict[str, list[list[Any]]]:
     """Return the JSON paths of a field, in three lists.
 
     ``usual`` has the paths that pydantic reads, ``exact`` has the one that it writes, and ``all`` has the field's name
     and every alias, without duplicates. `config` is that of the record which has the field.
     """
-    aliases = paths_of(field.get("validation_alias", name))
+    aliases = alias_paths(field.get("validation_alias", name))
     usual = [[name]] if config.get("validate_by_alias") is False else aliases
     serialization_path = [field.get("serialization_alias", name)]
     all_paths = [*usual, [name], serialization_path, *aliases]
@@ -146,41 +148,41 @@ def paths_for(name: str, field: Node, config: Node) -> dict[str, list[list[Any]]
     }
 
 
-def wrapped(node: Node, wrap: Callable[[Any], Any]) -> Node:
+def wrap_node(node: Node, wrap: Callable[[Any], Any]) -> Node:
     """Return `wrap(node)`, with the node's ``ref`` moved to the wrapper so that references also go through it."""
     outer: Node = wrap({key: part for key, part in node.items() if key != "ref"})
     return outer | {"ref": node["ref"]} if "ref" in node else outer
 
 
-def as_text(value: Any, write: Callable[[Any], Any]) -> str:
+def serialize_json_field(value: Any, write: Callable[[Any], Any]) -> str:
     """Serialize a `Json[...]` field as a JSON string, which is the form that its validator reads."""
     return to_json(write(value)).decode()
 
 
-def drained(value: Any) -> Any:
-    """Read a lazy iterable into a list, within the `allowance`. Return any other value unchanged.
+def drain_if_lazy(value: Any) -> Any:
+    """Read a lazy iterable into a list, within the `current_allowance`. Return any other value unchanged.
 
     This is a validator that runs before that of a collection. pydantic keeps only the text of a validator's error, so
     an iterator's exception is also saved in the budget's `error`, for `Codec.drain` to raise.
     """
     try:
-        return allowance.get().drain(value) if is_lazy(type(value)) else value
+        return current_allowance.get().drain(value) if is_lazy(type(value)) else value
     except LimitExceededError:
         raise
     # The user's generator may raise anything.
     except Exception as error:  # noqa: BLE001
-        allowance.get().error = error
+        current_allowance.get().error = error
         raise ValueError(f"reading it raised {type(error).__name__}: {error}") from None
 
 
-def iterable(value: Any, validate: Callable[[Any], list[Any]]) -> list[Any]:
+def validate_iterable(value: Any, validate: Callable[[Any], list[Any]]) -> list[Any]:
     """Validate the value of an `Iterable` as a list. An iterator's items become `Drained`, to come back as one."""
     # Strings, bytes and dicts are iterable, but pydantic does not accept them as lists.
-    items = validate(list(value) if isinstance(value, str | bytes | dict) else drained(value))
+    items = validate(list(value) if isinstance(value, str | bytes | dict) else drain_if_lazy(value))
     return Drained(items) if kind_of(value) == "iterator" else items
 
 
-def initialized(model: Any) -> Any:
+def run_custom_init(model: Any) -> Any:
     """Return a copy of a validated model on which its custom `__init__` has run, as the rows of an ORM require.
 
     The validated fields are set again afterwards, so that the constructor cannot change them.

@@ -17,18 +17,18 @@ from pydantic_core import from_json
 from typing_extensions import is_typeddict
 
 from osprotocol._values.inspection.kinds import kind_of, parts_of
-from osprotocol._values.redaction import ALL_SECRET, MASK, hide, with_mark
+from osprotocol._values.redaction import ALL_SECRET, MASK, mask_declared_secrets, with_secrets_schema
 from osprotocol._values.schemas.reader import Schema
 from osprotocol._values.serialization.compiled_type import compiled_type
 
-_MOST_FIELDS = 32
+_MAX_MARKED_KEYS = 32
 """If more keys than this hold secrets, one rule covers all keys, so that a mark does not grow with a large dict."""
 
 
 def secrets_of_type(annotation: Any) -> Schema | None:
     """Return the JSON Schema of a type if it may declare a secret; otherwise None."""
     try:
-        return compiled_type(annotation).secrets
+        return compiled_type(annotation).secrets_schema
     # Compiling runs the class's own hooks, and a value that is only shown needs no schema.
     except Exception:  # noqa: BLE001
         return None
@@ -41,7 +41,7 @@ def schema_with_secrets(cls: type) -> Schema | None:
     return secrets_of_type(cls) if has_fields else None
 
 
-def marked(text: str, value: Any, schema: Schema | None = None) -> str:
+def with_secrets_marked(text: str, value: Any, schema: Schema | None = None) -> str:
     """Return the JSON text of a value, with a mark for its declared secrets if it has any.
 
     Args:
@@ -49,28 +49,30 @@ def marked(text: str, value: Any, schema: Schema | None = None) -> str:
         value: the original value, whose classes may declare secrets.
         schema: the JSON Schema of the value's declared type, which may declare further ones.
     """
-    return with_mark(text, _schema_of_masks(masked(value, hide(from_json(text), schema))))
+    return with_secrets_schema(
+        text, _schema_of_masks(mask_secrets(value, mask_declared_secrets(from_json(text), schema)))
+    )
 
 
-def masked(value: Any, data: Any) -> Any:
+def mask_secrets(value: Any, data: Any) -> Any:
     """Return the JSON `data` of a value with `MASK` in place of each secret that the value's classes declare.
 
     The value and its data are walked side by side, because only the value knows the class of each part.
     """
     cls: type = type(value)
-    data = hide(data, schema_with_secrets(cls))
+    data = mask_declared_secrets(data, schema_with_secrets(cls))
     if isinstance(value, RootModel):
-        return masked(value.root, data)
+        return mask_secrets(value.root, data)
     if not isinstance(data, dict | list):
         return data
     parts = dict(parts_of(value))
     if isinstance(data, list):
-        return [masked(parts.get(index), item) for index, item in enumerate(data)]
+        return [mask_secrets(parts.get(index), item) for index, item in enumerate(data)]
     if kind_of(value) == "mapping":  # JSON has turned the keys into strings, so also match them by position.
         parts = dict(zip(data, parts.values(), strict=False)) | parts
     for name, field in getattr(cls, "__pydantic_fields__", {}).items():
         parts.setdefault(field.serialization_alias, parts.get(name))
-    return {key: masked(parts.get(key), field_data) for key, field_data in data.items()}
+    return {key: mask_secrets(parts.get(key), field_data) for key, field_data in data.items()}
 
 
 def _schema_of_masks(*values: Any) -> Schema:
@@ -86,7 +88,7 @@ def _schema_of_masks(*values: Any) -> Schema:
     fields = {key: inner for key, parts in parts_by_key.items() if (inner := _schema_of_masks(*parts))}
     items = [item for value in values if isinstance(value, list) for item in value]
     schema = {"properties": fields, "items": items and _schema_of_masks(*items)}
-    if len(fields) > _MOST_FIELDS:
+    if len(fields) > _MAX_MARKED_KEYS:
         shared_schema = _schema_of_masks(*(part for key in fields for part in parts_by_key[key]))
         schema |= {"properties": {}, "additionalProperties": shared_schema}
     return {keyword: inner for keyword, inner in schema.items() if inner}

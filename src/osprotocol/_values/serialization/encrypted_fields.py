@@ -20,7 +20,7 @@ from pydantic_core import ValidationError, to_json, to_jsonable_python
 
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import fields_of, kind_of_class
-from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
+from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_json_data
 
 
 @lru_cache(maxsize=512)
@@ -37,18 +37,20 @@ def with_encrypted_fields(record: Any, data: Any) -> Any:
     """Return `data`, the unserialized fields of a record, with each part that its class encrypts as ciphertext."""
     compiled = compiled_type(type(record))
     first, second = (
-        compiled.serializer.to_python(record, mode="json", by_alias=False, fallback=to_data, warnings=False)
+        compiled.serializer.to_python(record, mode="json", by_alias=False, fallback=to_json_data, warnings=False)
         for _ in range(2)
     )
     # `certain` takes only the parts that differ between the two serializations; `likely` also takes changed strings.
     certain, likely = (_overlay(data, first, second, with_text=with_text) for with_text in (False, True))
     if isinstance(record, RootModel):
-        return certain if _lost_fields(compiled, record, likely) else likely
+        return certain if _unreadable_fields(compiled, record, likely) else likely
     if not isinstance(certain, dict) or certain.keys() != data.keys():
         return certain  # The record is encrypted as a whole.
     text_by_name = {name: likely[name] for name in data if likely[name] is not data[name]}
     # Drop the candidates that the class does not read back. Repeat, because one rejected field hides the others.
-    while text_by_name and (unreadable := _lost_fields(compiled, record, certain | text_by_name) & text_by_name.keys()):
+    while text_by_name and (
+        unreadable := _unreadable_fields(compiled, record, certain | text_by_name) & text_by_name.keys()
+    ):
         text_by_name = {name: text for name, text in text_by_name.items() if name not in unreadable}
     return certain | text_by_name
 
@@ -94,19 +96,19 @@ def _common_keys(data: Any, first: Any, second: Any) -> dict[Any, Any]:
     if isinstance(data, list) and len(data) == len(first) == len(second):
         return {index: index for index in range(len(data))}
     if isinstance(data, dict) and first.keys() == second.keys():
-        as_text = to_jsonable_python(dict.fromkeys(data), fallback=to_data)
+        as_text = to_jsonable_python(dict.fromkeys(data), fallback=to_json_data)
         return {key: text for key, text in zip(data, as_text, strict=False) if text in first}
     return {}
 
 
-def _lost_fields(compiled: CompiledType, record: Any, data: Any) -> set[str]:
+def _unreadable_fields(compiled: CompiledType, record: Any, data: Any) -> set[str]:
     """Return the names of the fields that a record's class does not read back unchanged from `data`.
 
     If validation fails, these are the rejected fields, or all fields if the error does not say which.
     """
     fields = fields_of(record)
     try:
-        loaded_fields = fields_of(compiled.usual.validate_json(to_json(data, fallback=to_data)))
+        loaded_fields = fields_of(compiled.usual_validator.validate_json(to_json(data, fallback=to_json_data)))
     except ValidationError as error:
         rejected = {str(problem["loc"][0]) for problem in error.errors() if problem["loc"]}
         return rejected if rejected and rejected <= fields.keys() else set(fields)

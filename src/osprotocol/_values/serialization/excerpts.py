@@ -11,12 +11,12 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
-from osprotocol._values.identity.content import canonical, plain
+from osprotocol._values.identity.content import canonical, display_data
 from osprotocol._values.inspection.kinds import kind_of, kind_of_class
 from osprotocol._values.inspection.traversal import classes_in, levels_of
 from osprotocol._values.iterators import is_lazy
 from osprotocol._values.redaction import MASK
-from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
+from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_json_data
 from osprotocol._values.serialization.substitution import replace_parts
 
 _WHAT = "an argument"
@@ -31,13 +31,13 @@ def serialized_form(value: Any, annotation: Any = Any) -> Any:
     """
     if value is None:
         return None
-    compiled = _with_serializers(annotation)
+    compiled = _compiled_if_customized(annotation)
     if compiled is not None:
-        return _written(compiled, value)
-    if not any(map(_serializes_itself, classes_in(value))):
+        return _serialize(compiled, value)
+    if not any(map(_has_custom_serialization, classes_in(value))):
         return value
     try:
-        return replace_parts(value, _serializes_itself, _written_by_class, _WHAT)
+        return replace_parts(value, _has_custom_serialization, _serialize_by_class, _WHAT)
     # The value may contain itself, and copying a part runs the hooks of its class.
     except Exception:  # noqa: BLE001
         return placeholder(value)
@@ -57,7 +57,7 @@ def may_be_encrypted(value: Any, annotation: Any = Any) -> bool:
 
 def _texts_in(value: Any) -> set[str]:
     """Return all strings and bytes in a value, as `plain` renders them."""
-    return {plain(part) for level, _ in levels_of(value) for part in level if type(part) in (str, bytes)}
+    return {display_data(part) for level, _ in levels_of(value) for part in level if type(part) in (str, bytes)}
 
 
 def placeholder(value: Any) -> str:
@@ -65,39 +65,39 @@ def placeholder(value: Any) -> str:
     return f"<{type(value).__name__}>"
 
 
-def _with_serializers(annotation: Any) -> CompiledType | None:
+def _compiled_if_customized(annotation: Any) -> CompiledType | None:
     """Return the compiled form of a type if it has user-defined serializers or excluded fields; otherwise None."""
     try:
         compiled = compiled_type(annotation)
     # Compiling runs the type's own hooks, and a step's parameter may have any type.
     except Exception:  # noqa: BLE001
         return None
-    return compiled if compiled.has_user_serializers or compiled.excluded else None
+    return compiled if compiled.has_user_serializers or compiled.excluded_fields else None
 
 
 @lru_cache(maxsize=512)
-def _serializes_itself(cls: type) -> bool:
+def _has_custom_serialization(cls: type) -> bool:
     """Return whether a class is a record or named tuple with user-defined serializers or excluded fields."""
     has_fields = kind_of_class(cls) == "record" or (issubclass(cls, tuple) and hasattr(cls, "_fields"))
-    return has_fields and _with_serializers(cls) is not None
+    return has_fields and _compiled_if_customized(cls) is not None
 
 
-def _written_by_class(record: Any, path: str) -> Any:
-    return _written(compiled_type(type(record)), record)
+def _serialize_by_class(record: Any, path: str) -> Any:
+    return _serialize(compiled_type(type(record)), record)
 
 
-def _written(compiled: CompiledType, value: Any) -> Any:
+def _serialize(compiled: CompiledType, value: Any) -> Any:
     """Return the JSON data that a type's serializers write for a value, or its `placeholder` if they fail."""
     # Binary data fails unless a serializer handles it, so the second try replaces it with a description.
     for is_withheld in (_is_secret_or_lazy, lambda cls: _is_secret_or_lazy(cls) or cls is bytes):
         with suppress(Exception):  # The user's serializers may raise anything.
             # Without "error", pydantic would skip the serializers where a value does not have the declared type.
             return compiled.serializer.to_python(
-                replace_parts(value, is_withheld, _stand_in, _WHAT),
+                replace_parts(value, is_withheld, _substitute, _WHAT),
                 mode="json",
                 by_alias=False,
                 warnings="error",
-                fallback=lambda part: to_data(part) if kind_of(part) == "record" else plain(part),
+                fallback=lambda part: to_json_data(part) if kind_of(part) == "record" else display_data(part),
             )
     return placeholder(value)
 
@@ -107,8 +107,8 @@ def _is_secret_or_lazy(cls: type) -> bool:
     return hasattr(cls, "get_secret_value") or is_lazy(cls)
 
 
-def _stand_in(part: Any, path: str) -> Any:
+def _substitute(part: Any, path: str) -> Any:
     """Return a harmless substitute for a part that is withheld from serializers: a masked secret or a description."""
     if hasattr(type(part), "get_secret_value"):
         return type(part)(MASK)
-    return plain(part).encode() if type(part) is bytes else plain(part)
+    return display_data(part).encode() if type(part) is bytes else display_data(part)

@@ -20,18 +20,18 @@ from pydantic_core import from_json, to_json
 
 from osprotocol._values.inspection.kinds import parts_of
 from osprotocol._values.serialization.codec import Codec
-from osprotocol._values.serialization.members import Field, Members
-from osprotocol._values.serialization.provenance import Provenance, name_of, provenance_of
+from osprotocol._values.serialization.members import DeclaredClasses, RecordField
+from osprotocol._values.serialization.provenance import Provenance, provenance_of, short_class_name
 from osprotocol._values.type_metadata import metadata_for, without_metadata
 from osprotocol.errors import OSProtocolError
 
-_MOST_FIELDS = 20
+_MAX_PROBED_FIELDS = 20
 """How many candidate fields `ignored_fields` probes. Each probe loads the whole value again."""
 _PROBE = {"no type expects this": [[0]]}
 """A value that no real field holds, which `_is_read` puts in a field to see whether anything reads it."""
 
 
-class _Field(NamedTuple):
+class _FieldLocation(NamedTuple):
     """The location of a stored field."""
 
     parent: dict[str, Any]  # a JSON object
@@ -47,42 +47,42 @@ def ignored_fields(codec: Codec[Any], data: bytes, value: Any) -> dict[str, Any]
     stored, metadata = without_metadata(data), metadata_for(provenance_of(data).as_notes())
     try:
         # Writing `value` would consume its iterators, so in that case a fresh copy is loaded.
-        rewritten = _written(codec, stored) if codec.prepare().has_iterables else codec.write(value)
+        rewritten = _rewrite(codec, stored) if codec.prepare().has_iterables else codec.write(value)
     except OSProtocolError:
         return {}  # A validator has produced something that JSON cannot hold, so there is nothing to compare.
     if rewritten == stored:
         return {}
-    tree, location_by_path = from_json(stored), dict[str, _Field]()
-    for path, location in _missing(tree, from_json(rewritten), "$"):
+    tree, location_by_path = from_json(stored), dict[str, _FieldLocation]()
+    for path, location in _missing_keys(tree, from_json(rewritten), "$"):
         # Among the items of a list, prefer one in which the field is not null.
         if path not in location_by_path or location_by_path[path].parent[location.key] is None:
             location_by_path[path] = location
-    candidates = islice(location_by_path.items(), _MOST_FIELDS)
+    candidates = islice(location_by_path.items(), _MAX_PROBED_FIELDS)
     return {path: parent[key] for path, (parent, key) in candidates if not _is_read(codec, tree, parent, key, metadata)}
 
 
-class Rename(NamedTuple):
+class SuspectedRename(NamedTuple):
     """A suspected rename: a class ignores stored keys, while other fields of the class were not in the stored data.
 
     Attributes:
         path: where the record is in the value.
         owner: the name of the class, for messages.
-        lost: the stored keys that no field reads.
-        keys_by_defaulted: for each field that was absent and so took its default, the keys that it reads.
+        unread_keys: the stored keys that no field reads.
+        keys_by_defaulted_field: for each field that was absent and so took its default, the keys that it reads.
         is_proven: whether the lost keys are known to have been fields of the type. A proven rename stops the run, and
             any other causes a warning.
     """
 
     path: str
     owner: str
-    lost: list[str]
-    keys_by_defaulted: dict[str, list[str]]
+    unread_keys: list[str]
+    keys_by_defaulted_field: dict[str, list[str]]
     is_proven: bool
 
 
 def renamed_fields(
     codec: Codec[Any], data: str | bytes, value: Any, provenance: Provenance, *, is_received: bool
-) -> Iterator[Rename]:
+) -> Iterator[SuspectedRename]:
     """Yield the suspected renames in the models and dataclasses of a stored value.
 
     For example, the stored object has ``opted_out``, which nothing reads, and lacks ``unsubscribed``, which has a
@@ -101,14 +101,14 @@ def renamed_fields(
     with suppress(OSProtocolError):
         if not compiled.has_iterables and from_json(codec.write(value)) == tree:
             return
-    members = compiled.members
+    members = compiled.declared_classes
     for path, record, stored in _distinct_records(members, value, tree):
-        old_class = _old_class(members, name_of(type(record)), stored, provenance, is_received=is_received)
+        old_class = _old_class(members, short_class_name(type(record)), stored, provenance, is_received=is_received)
         rename = _possible_rename(path, record, members.fields_by_class[type(record)], stored, old_class)
-        if not rename.keys_by_defaulted:
+        if not rename.keys_by_defaulted_field:
             continue
         extras = getattr(record, "__pydantic_extra__", None) or ()
-        with_values = (key for key in rename.lost if stored[key] is not None)
+        with_values = (key for key in rename.unread_keys if stored[key] is not None)
         # Report only if a non-null value is really dropped, or ends up as an extra field.
         if any(key in extras or not _is_read(codec, tree, stored, key, metadata) for key in with_values):
             yield rename
@@ -122,7 +122,7 @@ class _OldClass(NamedTuple):
 
 
 def _old_class(
-    members: Members, name: str, stored: dict[str, Any], provenance: Provenance, *, is_received: bool
+    members: DeclaredClasses, name: str, stored: dict[str, Any], provenance: Provenance, *, is_received: bool
 ) -> _OldClass:
     """Return the keys that the class called `name` had when the JSON object `stored` was written."""
     # The checksum is empty if no declared type wrote or received the value.
@@ -140,8 +140,8 @@ def _old_class(
 
 
 def _possible_rename(
-    path: str, record: Any, fields: dict[str, Field], stored: dict[str, Any], old_class: _OldClass
-) -> Rename:
+    path: str, record: Any, fields: dict[str, RecordField], stored: dict[str, Any], old_class: _OldClass
+) -> SuspectedRename:
     """Return the stored keys that no field reads, and the new fields with defaults. Either may be empty."""
     read_keys = {key for field in fields.values() for key in field.keys}
     lost = sorted(old_class.keys.intersection(stored) - read_keys)
@@ -154,10 +154,10 @@ def _possible_rename(
         for name, field in fields.items()
         if field.schema["type"] == "default" and old_keys.isdisjoint(field.keys)
     }
-    return Rename(path, name_of(type(record)), lost, defaulted, old_class.is_proven)
+    return SuspectedRename(path, short_class_name(type(record)), lost, defaulted, old_class.is_proven)
 
 
-def _distinct_records(members: Members, value: Any, tree: Any) -> Iterator[tuple[str, Any, dict[str, Any]]]:
+def _distinct_records(members: DeclaredClasses, value: Any, tree: Any) -> Iterator[tuple[str, Any, dict[str, Any]]]:
     """Yield the models and dataclasses from `_records`, but only the first with the same class, keys and nulls."""
     seen = set()
     for path, record, stored in _records(members, value, tree, "$"):
@@ -169,22 +169,24 @@ def _distinct_records(members: Members, value: Any, tree: Any) -> Iterator[tuple
             yield path, record, stored
 
 
-def renamed_keys(codec: Codec[Any], data: str | bytes, value: Any) -> Iterator[Rename]:
+def renamed_keys(codec: Codec[Any], data: str | bytes, value: Any) -> Iterator[SuspectedRename]:
     """Yield the suspected renames in the TypedDicts of a `value` that was loaded from `data`.
 
     A dict is suspect if it has lost a stored key with a non-null value, and lacks an optional key. Dicts do not know
     their TypedDict, so the closest fit among those of the type is assumed. No such rename is proven.
     """
-    members = codec.prepare().members
+    members = codec.prepare().declared_classes
     for path, record, stored in _records(members, value, from_json(data), "$"):
         if isinstance(record, dict) and len(record) < len(stored):
             lost = [key for key, stored_value in stored.items() if key not in record and stored_value is not None]
             absent_key_sets = (keys - record.keys() for keys in members.typed_dicts if keys >= record.keys())
             if lost and (absent := min(absent_key_sets, key=len, default=None)):
-                yield Rename(path, "its TypedDict", lost, {key: [key] for key in sorted(absent)}, is_proven=False)
+                yield SuspectedRename(
+                    path, "its TypedDict", lost, {key: [key] for key in sorted(absent)}, is_proven=False
+                )
 
 
-def _records(members: Members, value: Any, data: Any, path: str) -> Iterator[tuple[str, Any, dict[str, Any]]]:
+def _records(members: DeclaredClasses, value: Any, data: Any, path: str) -> Iterator[tuple[str, Any, dict[str, Any]]]:
     """Yield each model, dataclass and dict in a value, as (path, instance, JSON object that it was read from)."""
     if isinstance(value, RootModel):
         yield from _records(members, value.root, data, path)
@@ -209,17 +211,17 @@ def _records(members: Members, value: Any, data: Any, path: str) -> Iterator[tup
             yield from _records(members, part, stored, path + path_suffix)
 
 
-def _missing(stored: Any, rewritten: Any, path: str) -> Iterator[tuple[str, _Field]]:
+def _missing_keys(stored: Any, rewritten: Any, path: str) -> Iterator[tuple[str, _FieldLocation]]:
     """Yield the path and location of each key that the stored JSON has and the rewritten JSON lacks."""
     if isinstance(stored, dict) and isinstance(rewritten, dict):
         for key, part in stored.items():
             if key in rewritten:
-                yield from _missing(part, rewritten[key], f"{path}.{key}")
+                yield from _missing_keys(part, rewritten[key], f"{path}.{key}")
             else:
-                yield f"{path}.{key}", _Field(stored, key)
+                yield f"{path}.{key}", _FieldLocation(stored, key)
     elif isinstance(stored, list) and isinstance(rewritten, list):
         for part, rewritten_part in zip(stored, rewritten, strict=False):
-            yield from _missing(part, rewritten_part, f"{path}[]")
+            yield from _missing_keys(part, rewritten_part, f"{path}[]")
 
 
 def _is_read(codec: Codec[Any], tree: Any, parent: dict[str, Any], key: str, metadata: str) -> bool:
@@ -240,14 +242,14 @@ def _is_read(codec: Codec[Any], tree: Any, parent: dict[str, Any], key: str, met
     probed = to_json(tree) + metadata.encode()
     parent[key] = value
     try:
-        baseline = _written(codec, original)
+        baseline = _rewrite(codec, original)
         # The second comparison rules out a difference that comes from a random default.
-        return _written(codec, probed) != baseline and _written(codec, original) == baseline
+        return _rewrite(codec, probed) != baseline and _rewrite(codec, original) == baseline
     # The user's validators may raise anything when they see the probe.
     except Exception:  # noqa: BLE001
         return True
 
 
-def _written(codec: Codec[Any], data: bytes) -> bytes:
+def _rewrite(codec: Codec[Any], data: bytes) -> bytes:
     """Load stored JSON and write it again, which leaves only what the current type reads."""
     return codec.write(codec.load(data))

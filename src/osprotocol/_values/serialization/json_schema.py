@@ -18,7 +18,7 @@ from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.schemas.reader import COMPUTED, CONVERTED, DECIMAL, OTHER_NAMES
-from osprotocol._values.serialization.core_schemas import Node, paths_of
+from osprotocol._values.serialization.core_schemas import Node, alias_paths
 
 _NUMPY_TYPES = {"bool": "boolean", "int": "integer", "uint": "integer", "float": "number", "str": "string"}
 """The JSON type of each numpy scalar class, by its name without the width: ``int`` for ``int64``."""
@@ -27,14 +27,14 @@ _NUMPY_TYPES = {"bool": "boolean", "int": "integer", "uint": "integer", "float":
 def json_schema(schema: Node, *, with_extensions: bool) -> dict[str, Any]:
     """Return the JSON Schema of a core schema. `with_extensions` adds our keywords, such as `OTHER_NAMES`."""
     try:
-        return _Generator(with_extensions, is_lenient=False).generate(cast(Any, schema))
+        return _SchemaGenerator(with_extensions, is_lenient=False).generate(cast(Any, schema))
     except PydanticInvalidForJsonSchema:
         # Be lenient only as a last resort. The strict generator drops such a part from a union instead of failing, and
         # journals hold digests of that schema.
-        return _Generator(with_extensions, is_lenient=True).generate(cast(Any, schema))
+        return _SchemaGenerator(with_extensions, is_lenient=True).generate(cast(Any, schema))
 
 
-class _Generator(GenerateJsonSchema):
+class _SchemaGenerator(GenerateJsonSchema):
     """pydantic's generator, extended for arrays, numpy and pandas scalars, namespaces and attrs classes.
 
     Args:
@@ -66,9 +66,11 @@ class _Generator(GenerateJsonSchema):
     def generate_inner(self, schema: Any) -> JsonSchemaValue:
         """Generate the schema of any node, with `CONVERTED` if it accepts input that the schema does not describe."""
         generated = super().generate_inner(schema)
-        return generated | {CONVERTED: True} if self._with_names and self._converts(schema) else generated
+        return (
+            generated | {CONVERTED: True} if self._with_names and self._accepts_undescribed_input(schema) else generated
+        )
 
-    def _converts(self, node: Node) -> bool:
+    def _accepts_undescribed_input(self, node: Node) -> bool:
         """Return whether a node may accept input that its JSON Schema would reject, as a ``before`` validator may.
 
         A wrong True only makes checks against the schema less strict. A wrong False makes them reject valid input.
@@ -94,7 +96,7 @@ class _Generator(GenerateJsonSchema):
         if kind in ("model-fields", "typed-dict", "dataclass-args"):
             fields = node["fields"].values() if isinstance(node["fields"], dict) else node["fields"]
             # An AliasPath reads a field from a nested object, which the schema does not show.
-            return any(len(path) > 1 for field in fields for path in paths_of(field.get("validation_alias", "")))
+            return any(len(path) > 1 for field in fields for path in alias_paths(field.get("validation_alias", "")))
         is_unvalidated = kind == "any" and "pydantic_js_annotation_functions" in node.get("metadata", {})
         return (
             is_unvalidated or kind in ("call", "named-tuple") or bool(node.get("custom_init") or node.get("on_error"))
@@ -125,27 +127,29 @@ class _Generator(GenerateJsonSchema):
         return super().default_schema(schema)
 
     def model_fields_schema(self, schema: Any) -> JsonSchemaValue:
-        return self._named(super().model_fields_schema(schema), schema["fields"]) | self._computed(schema)
+        return self._with_other_names(super().model_fields_schema(schema), schema["fields"]) | self._computed_extension(
+            schema
+        )
 
     def typed_dict_schema(self, schema: Any) -> JsonSchemaValue:
-        return self._named(super().typed_dict_schema(schema), schema["fields"])
+        return self._with_other_names(super().typed_dict_schema(schema), schema["fields"])
 
     def dataclass_args_schema(self, schema: Any) -> JsonSchemaValue:
         fields = {field["name"]: field for field in schema["fields"]}
-        return self._named(super().dataclass_args_schema(schema), fields) | self._computed(schema)
+        return self._with_other_names(super().dataclass_args_schema(schema), fields) | self._computed_extension(schema)
 
-    def _computed(self, node: Node) -> JsonSchemaValue:
+    def _computed_extension(self, node: Node) -> JsonSchemaValue:
         """Return the extension `COMPUTED`, with the names and aliases of a record's computed fields, or nothing."""
         fields = node.get("computed_fields") or () if self._with_names else ()
         names = {name for field in fields for name in (field["property_name"], field.get("alias")) if name}
         return {COMPUTED: sorted(names)} if names else {}
 
-    def _named(self, generated: JsonSchemaValue, fields: dict[str, Node]) -> JsonSchemaValue:
+    def _with_other_names(self, generated: JsonSchemaValue, fields: dict[str, Node]) -> JsonSchemaValue:
         """Add the extension `OTHER_NAMES`, which maps each other accepted key of a field to its key in the schema."""
         properties, property_by_other_name = generated.get("properties", {}), dict[str, str]()
         for name, field in fields.items() if self._with_names else ():
             alias = field.get("validation_alias", name)
-            aliases = [path[0] for path in paths_of(alias) if len(path) == 1]
+            aliases = [path[0] for path in alias_paths(alias) if len(path) == 1]
             keys = [*aliases, name, field.get("serialization_alias", name)]
             if (property_name := next((key for key in keys if key in properties), None)) is not None:
                 property_by_other_name |= {key: property_name for key in keys if key not in properties}

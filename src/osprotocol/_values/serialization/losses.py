@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import warnings
 
-from osprotocol._values.problems import shortened
+from osprotocol._values.problems import shorten_problems
 from osprotocol._values.serialization.roundtrip import Loss
 from osprotocol.errors import InvalidValueError
 
@@ -30,7 +30,7 @@ def check_losses(what: str, losses: list[Loss], *, is_input: bool, strict: bool)
     first_by_text = {loss.text: loss for loss in reversed(losses)}
     distinct = list(reversed(first_by_text.values()))
     if rejected := [loss for loss in distinct if strict or (is_input and loss.is_excluded)]:
-        raise InvalidValueError(what, shortened([(loss.path, loss.text) for loss in rejected]))
+        raise InvalidValueError(what, shorten_problems([(loss.path, loss.text) for loss in rejected]))
     return [f"{what}: {loss.text}" for loss in distinct]
 
 

@@ -2,8 +2,8 @@
 
 JSON does not name classes. If ``Cat`` and ``Dog`` have the same fields, pydantic reads ``Cat | Dog`` as a ``Cat`` even
 if a ``Dog`` was stored. To prevent that, a stored value has a `Provenance`, whose *layout* says which class was where
-(`provenance.py` describes the format). `Members.tag` uses it to put the name of the class into each parsed JSON object,
-and a schema from `with_tags` accepts a tagged object only as that class.
+(`provenance.py` describes the format). `DeclaredClasses.tag` uses it to put the name of the class into each parsed JSON
+object, and a schema from `with_tags` accepts a tagged object only as that class.
 
 A *record* is a model or a dataclass. A *node* is a dict in pydantic's core schema. The *choices* for a part of a value
 are all the nodes that could read it.
@@ -19,35 +19,49 @@ from zlib import crc32
 
 from pydantic_core import core_schema, to_json
 
-from osprotocol._values.serialization.core_schemas import INNER, Node, is_node, nodes_in, paths_for, wrapped
-from osprotocol._values.serialization.provenance import ITEMS, KEYS, ORDER, Provenance, census, name_of
+from osprotocol._values.serialization.core_schemas import (
+    INNER_SCHEMA_KEYS,
+    Node,
+    field_paths,
+    is_node,
+    nodes_in,
+    wrap_node,
+)
+from osprotocol._values.serialization.provenance import (
+    ITEMS_LABEL,
+    KEYS_LABEL,
+    ORDER_LABEL,
+    Provenance,
+    count_classes,
+    short_class_name,
+)
 from osprotocol.errors import InvalidValueError
 
-TAG: Final = "$osprotocol class"
+CLASS_TAG: Final = "$osprotocol class"
 """The key that names the class of a JSON object while it is being read. It is never stored."""
-_READ: Final = [key for key in INNER if key != "serialization"]
+_READING_KEYS: Final = [key for key in INNER_SCHEMA_KEYS if key != "serialization"]
 """The keys under which a node holds the nodes that are used for reading."""
-_CLASSES: Final = ("model", "dataclass")
+_RECORD_NODES: Final = ("model", "dataclass")
 """The node types of records."""
-_OBJECTS: Final = (*_CLASSES, "typed-dict", "dict", "any")
+_OBJECT_NODES: Final = (*_RECORD_NODES, "typed-dict", "dict", "any")
 """The node types that can read a JSON object."""
 
 
-class Field(NamedTuple):
+class RecordField(NamedTuple):
     """One field of a record: all JSON keys that it may be read from, and its node."""
 
     keys: list[str]
     schema: Node
 
 
-class _Place(NamedTuple):
+class _JsonPart(NamedTuple):
     """A part of parsed JSON, and the nodes that may read it."""
 
     data: Any
     nodes: list[Node]
 
 
-class Members:
+class DeclaredClasses:
     """An index of the records and unions in one core schema.
 
     Attributes:
@@ -55,28 +69,28 @@ class Members:
         keys_by_class: the JSON keys that each class reads, by the class's stored name. Classes that share a name share
             an entry.
         typed_dicts: the keys of each TypedDict.
-        irregular: the names of the classes whose JSON may not have exactly one key per field, because of excluded,
-            computed or extra fields, or a serializer.
-        rivals: the names of the classes that compete in a union with another member that reads JSON objects.
-        lookalikes: the ordered pairs of classes in a union that a `TAG` cannot distinguish, such as two classes with
-            the same name, or two named tuples.
-        checksum: changes whenever the class names, their keys or the `rivals` do. It is stored with values, so that a
-            replay can tell whether the type has changed.
+        irregular_classes: the names of the classes whose JSON may not have exactly one key per field, because of
+            excluded, computed or extra fields, or a serializer.
+        competing_classes: the names of the classes that compete in a union with another member that reads JSON objects.
+        ambiguous_pairs: the ordered pairs of classes in a union that a `CLASS_TAG` cannot distinguish, such as two
+            classes with the same name, or two named tuples.
+        checksum: changes whenever the class names, their keys or the `competing_classes` do. It is stored with values,
+            so that a replay can tell whether the type has changed.
     """
 
     def __init__(self, schema: Node) -> None:
         nodes = list(_all_nodes(schema))
-        records = list(filter(_name, nodes))
+        records = list(filter(_tag_of, nodes))
         self._schema = schema
         self._by_ref = {node["ref"]: node for node in nodes if "ref" in node}
-        self.fields_by_class = {record["cls"]: _fields(record) for record in records}
+        self.fields_by_class = {record["cls"]: _fields_of(record) for record in records}
         self.keys_by_class = _keys_by_class(self.fields_by_class)
         self.typed_dicts = [set(node["fields"]) for node in nodes if node.get("type") == "typed-dict"]
-        self.irregular = sorted({_name(record) for record in records if _is_irregular(record)})
+        self.irregular_classes = sorted({_tag_of(record) for record in records if _has_irregular_keys(record)})
         unions = list(self._unions_in(nodes))
-        self.rivals = _rivals(unions)
-        self.lookalikes = list(_lookalikes(unions))
-        self.checksum = f"{crc32(to_json([sorted(self.keys_by_class.items()), self.rivals])):x}"
+        self.competing_classes = _competing_classes(unions)
+        self.ambiguous_pairs = list(_ambiguous_pairs(unions))
+        self.checksum = f"{crc32(to_json([sorted(self.keys_by_class.items()), self.competing_classes])):x}"
 
     def _unions_in(self, nodes: list[Node]) -> Iterator[list[Node]]:
         """Yield each group of nodes that compete for the same part of a value."""
@@ -93,7 +107,7 @@ class Members:
             inner = [node.get(key) for key in ("schema", "choices", "lax_schema", "json_schema")]
             if "schema_ref" in node:
                 inner = [self._by_ref[node["schema_ref"]]]
-            yield from self._choices(nodes_in(inner), with_roots) if any(inner) and not _name(node) else (node,)
+            yield from self._choices(nodes_in(inner), with_roots) if any(inner) and not _tag_of(node) else (node,)
             yield from (node,) if node.get("root_model") and with_roots else ()
 
     def _alternatives(self, nodes: Iterable[Node], seen: set[int]) -> Iterator[list[Node]]:
@@ -109,8 +123,8 @@ class Members:
                 nodes_in([choice.get(key) for choice in choices]), seen | set(map(id, choices))
             )
 
-    def reject_guess(self, what: str, count_by_class: Mapping[str, int], value: Any) -> None:
-        """Reject a value in which a union seems to have replaced a class by one of its `lookalikes`.
+    def reject_swapped_classes(self, what: str, count_by_class: Mapping[str, int], value: Any) -> None:
+        """Reject a value in which a union seems to have replaced a class by one of its `ambiguous_pairs`.
 
         No tag can prevent such a swap, so it is detected by counting: the value has fewer instances of one class of a
         pair than before, and more of the other. Two swaps that cancel out are not noticed.
@@ -123,10 +137,10 @@ class Members:
         Raises:
             InvalidValueError: a class would come back as another.
         """
-        (change_by_class := census(value)).subtract(count_by_class)
-        for old_class, new_class in self.lookalikes:
-            has_same_name = name_of(old_class) == name_of(new_class)
-            old, new = (f"{cls.__module__}:" * has_same_name + name_of(cls) for cls in (old_class, new_class))
+        (change_by_class := count_classes(value)).subtract(count_by_class)
+        for old_class, new_class in self.ambiguous_pairs:
+            has_same_name = short_class_name(old_class) == short_class_name(new_class)
+            old, new = (f"{cls.__module__}:" * has_same_name + short_class_name(cls) for cls in (old_class, new_class))
             # The keys are "module:name". The module is compared only if both classes have the same name.
             old_change, new_change = (
                 sum(change_by_class[key] for key in change_by_class if name in (key, key.partition(":")[2]))
@@ -137,60 +151,66 @@ class Members:
                 raise InvalidValueError(what, (("$", f"{old} would come back as {new}; {advice}"),))
 
     def tag(self, data: Any, provenance: Provenance) -> list[str]:
-        """Add a `TAG` to each object in parsed JSON, in place, naming the class that the provenance has for it.
+        """Add a `CLASS_TAG` to each object in parsed JSON, in place, naming the class that the provenance has for it.
 
         Return the names of the stored classes that the type no longer declares, where a union would have to guess a
         replacement.
         """
-        return sorted(set(self._tag([_Place(data, [self._schema])], provenance.layout, provenance)))
+        return sorted(set(self._tag([_JsonPart(data, [self._schema])], provenance.layout, provenance)))
 
-    def _tag(self, parts: list[_Place], layout: Mapping[str, Any], provenance: Provenance) -> Iterator[str]:
+    def _tag(self, parts: list[_JsonPart], layout: Mapping[str, Any], provenance: Provenance) -> Iterator[str]:
         """Tag the parts that one layout describes, and then, recursively, the parts inside them.
 
         Yield the names that `tag` returns. Nothing is tagged unless the generator is consumed.
         """
         labels = list(layout)
-        order = layout.get(ORDER, [0] * len(parts))
+        order = layout.get(ORDER_LABEL, [0] * len(parts))
         if not layout or len(order) != len(parts):
             return  # The JSON does not match the layout, because a serializer of the user's has written something else.
-        inner_parts_by_key = defaultdict[tuple[str, str], list[_Place]](list)
+        inner_parts_by_key = defaultdict[tuple[str, str], list[_JsonPart]](list)
         for (data, nodes), label_index in zip(parts, order, strict=True):
             # An index of -1, for a value without records, selects the last label, which is ORDER. Both branches skip
             # that.
             label = labels[label_index]
             choices = list(self._choices(nodes))
-            if label == ITEMS and isinstance(data, dict | list):
+            if label == ITEMS_LABEL and isinstance(data, dict | list):
                 inner_parts_by_key[label, ""] += self._items(choices, data)
-            elif label not in (ITEMS, ORDER) and isinstance(data, dict):
+            elif label not in (ITEMS_LABEL, ORDER_LABEL) and isinstance(data, dict):
                 if readers := _readers_of(label, choices, provenance):
-                    data[TAG] = _name(readers[0])
+                    data[CLASS_TAG] = _tag_of(readers[0])
                 else:
-                    yield from self._guessed(label, choices, data, provenance)
+                    yield from self._undeclared_classes(label, choices, data, provenance)
                 for key in layout[label]:
                     inner_parts_by_key[label, key].append(self._part(readers or choices, data, key))
         for (label, key), inner_parts in inner_parts_by_key.items():
-            yield from self._tag(inner_parts, layout[label] if label == ITEMS else layout[label][key], provenance)
+            yield from self._tag(inner_parts, layout[label] if label == ITEMS_LABEL else layout[label][key], provenance)
 
-    def _guessed(self, label: str, choices: list[Node], data: dict[str, Any], provenance: Provenance) -> list[str]:
+    def _undeclared_classes(
+        self, label: str, choices: list[Node], data: dict[str, Any], provenance: Provenance
+    ) -> list[str]:
         """Return the names to report for an object whose stored class is not among the choices.
 
         These are the class and its bases if a union would have to guess, or if the class was one of several when it was
         written. Otherwise the list is empty, as for a class that was merely renamed.
         """
-        declared = list(filter(None, map(_name, choices)))
-        if label == KEYS or not declared:
+        declared = list(filter(None, map(_tag_of, choices)))
+        if label == KEYS_LABEL or not declared:
             return []  # No class wrote the object, or no class reads it.
         if self._has_literal_tag(choices, data):
             return []
-        has_competing_choices = len(declared) > 1 and any(name in self.rivals for name in declared)
-        return [name for name in provenance.lineage_of(label) if has_competing_choices or name in provenance.rivals]
+        has_competing_choices = len(declared) > 1 and any(name in self.competing_classes for name in declared)
+        return [
+            name
+            for name in provenance.lineage_of(label)
+            if has_competing_choices or name in provenance.competing_classes
+        ]
 
-    def _items(self, choices: list[Node], data: dict[str, Any] | list[Any]) -> list[_Place]:
+    def _items(self, choices: list[Node], data: dict[str, Any] | list[Any]) -> list[_JsonPart]:
         """Return each item of a JSON list or object, with the nodes that may read it."""
         parts = data.items() if isinstance(data, dict) else enumerate(data)
-        return [_Place(part, self._part(choices, {}, key).nodes) for key, part in parts]
+        return [_JsonPart(part, self._part(choices, {}, key).nodes) for key, part in parts]
 
-    def _part(self, choices: list[Node], data: dict[str, Any], key: Any) -> _Place:
+    def _part(self, choices: list[Node], data: dict[str, Any], key: Any) -> _JsonPart:
         """Return the part of a JSON object under a key or one of its aliases, and the nodes that may read it.
 
         For an integer key, the nodes are those of that item of a list, tuple or named tuple. The part is None if
@@ -198,8 +218,8 @@ class Members:
         """
         keys, nodes = [key], list[Node]()
         for choice in choices:
-            if _name(choice) or choice["type"] == "typed-dict":
-                for field in (self.fields_by_class.get(choice.get("cls")) or _fields(choice)).values():
+            if _tag_of(choice) or choice["type"] == "typed-dict":
+                for field in (self.fields_by_class.get(choice.get("cls")) or _fields_of(choice)).values():
                     if key in field.keys:
                         keys, nodes = keys + field.keys, [*nodes, field.schema]
             elif isinstance(key, int):
@@ -210,12 +230,12 @@ class Members:
                 nodes += items[key : key + 1] or items[-1:]
             else:
                 nodes += nodes_in(choice.get("values_schema"))
-        return _Place(next((data[alias] for alias in keys if alias in data), None), nodes)
+        return _JsonPart(next((data[alias] for alias in keys if alias in data), None), nodes)
 
     def _has_literal_tag(self, choices: list[Node], data: dict[str, Any]) -> bool:
         """Return whether the `Literal` fields of exactly one choice match the data, so that no class name is needed."""
         matches = 0
-        for fields in (self.fields_by_class[choice["cls"]] for choice in choices if _name(choice)):
+        for fields in (self.fields_by_class[choice["cls"]] for choice in choices if _tag_of(choice)):
             constants = [
                 any(data.get(key) == node["expected"][0] for key in field.keys)
                 for field in fields.values()
@@ -227,24 +247,24 @@ class Members:
 
 
 def with_tags(part: Any) -> Any:
-    """Return a copy of a core schema in which an object with a `TAG` is accepted only by the class that it names.
+    """Return a copy of a core schema in which an object with a `CLASS_TAG` is accepted only by the class that it names.
 
     Each node that reads objects gets a validator that checks and removes the tag. That validator converts the object
     back to JSON text, so that pydantic still reads it by its rules for JSON, and not by those for Python data.
     """
     if not isinstance(part, dict):
         return type(part)(map(with_tags, part)) if isinstance(part, list | tuple) else part
-    node = part | {key: with_tags(part[key]) for key in part if key in _READ or not is_node(part)}
+    node = part | {key: with_tags(part[key]) for key in part if key in _READING_KEYS or not is_node(part)}
     if not _is_object(node):
         return node
-    name = _name(node)
+    name = _tag_of(node)
 
     def untagged(data: Any) -> bytes:
-        if isinstance(data, dict) and (tag := (data := dict(data)).pop(TAG, name)) != name:
+        if isinstance(data, dict) and (tag := (data := dict(data)).pop(CLASS_TAG, name)) != name:
             raise ValueError(f"was written as a {tag}")
         return to_json(data)
 
-    return wrapped(
+    return wrap_node(
         node,
         lambda inner_node: core_schema.no_info_before_validator_function(untagged, core_schema.json_schema(inner_node)),
     )
@@ -253,75 +273,79 @@ def with_tags(part: Any) -> Any:
 def _readers_of(label: str, choices: list[Node], provenance: Provenance) -> list[Node]:
     """Return the choices that declare the stored class, or else its nearest declared base; empty if none does."""
     for name in filter(None, provenance.lineage_of(label)):
-        if readers := [choice for choice in choices if _name(choice) == name]:
+        if readers := [choice for choice in choices if _tag_of(choice) == name]:
             return readers
     return []
 
 
-def _keys_by_class(fields_by_class: Mapping[type, dict[str, Field]]) -> dict[str, list[str]]:
+def _keys_by_class(fields_by_class: Mapping[type, dict[str, RecordField]]) -> dict[str, list[str]]:
     keys_by_name: dict[str, list[str]] = {}
     for cls, fields in fields_by_class.items():
-        keys_by_name.setdefault(name_of(cls), []).extend(key for field in fields.values() for key in field.keys)
+        keys_by_name.setdefault(short_class_name(cls), []).extend(
+            key for field in fields.values() for key in field.keys
+        )
     return keys_by_name
 
 
-def _rivals(unions: list[list[Node]]) -> list[str]:
+def _competing_classes(unions: list[list[Node]]) -> list[str]:
     """Return the sorted names of the records in those unions that have several members for JSON objects."""
     contested = [members for members in unions if sum(map(_is_object, members)) > 1]
-    return sorted({_name(member) for members in contested for member in members} - {""})
+    return sorted({_tag_of(member) for members in contested for member in members} - {""})
 
 
-def _lookalikes(unions: list[list[Node]]) -> Iterator[tuple[Any, Any]]:
+def _ambiguous_pairs(unions: list[list[Node]]) -> Iterator[tuple[Any, Any]]:
     """Yield both orders of each pair of classes in a union that do not have two different tags."""
     for members in unions:
-        for first, second in permutations(filter(_class, members), 2):
-            tags = {_name(first), _name(second)} - {""}
+        for first, second in permutations(filter(_class_of, members), 2):
+            tags = {_tag_of(first), _tag_of(second)} - {""}
             if len(tags) < 2:
-                yield _class(first), _class(second)
+                yield _class_of(first), _class_of(second)
 
 
 def _is_object(node: Node) -> bool:
     """Return whether a node reads a JSON object itself. A root model leaves that to its inner node."""
-    return node.get("type") in _OBJECTS and not node.get("root_model")
+    return node.get("type") in _OBJECT_NODES and not node.get("root_model")
 
 
-def _class(node: Node) -> Any:
+def _class_of(node: Node) -> Any:
     """Return the class that a node builds, such as a record, an enum or a named tuple; None if it has none."""
     return node.get("function" if node["type"] == "call" else "cls")
 
 
-def _name(node: Node) -> str:
+def _tag_of(node: Node) -> str:
     """Return the tag of a record's node, which is its stored class name; empty for a root model or any other node."""
-    return name_of(node["cls"]) if node.get("type") in _CLASSES and not node.get("root_model") else ""
+    return short_class_name(node["cls"]) if node.get("type") in _RECORD_NODES and not node.get("root_model") else ""
 
 
 def _all_nodes(part: Any) -> Iterator[Node]:
     """Yield every node that is used for reading, at any depth. References are not followed."""
     for node in nodes_in(part):
         yield node
-        yield from _all_nodes([node.get(key) for key in _READ])
+        yield from _all_nodes([node.get(key) for key in _READING_KEYS])
 
 
-def _field_list(record: Node) -> Node:
+def _fields_node(record: Node) -> Node:
     """Return the node that lists a record's fields, which may be nested inside validators."""
-    return next((node for node in _all_nodes(record) if "fields" in node and not _name(node)), {"fields": {}})
+    return next((node for node in _all_nodes(record) if "fields" in node and not _tag_of(node)), {"fields": {}})
 
 
-def _fields(record: Node) -> dict[str, Field]:
+def _fields_of(record: Node) -> dict[str, RecordField]:
     """Return the fields of a record or a TypedDict, by name."""
-    declared = _field_list(record)["fields"]
+    declared = _fields_node(record)["fields"]
     return {
-        name: Field([path[0] for path in paths_for(name, field, record.get("config", {}))["all"]], field["schema"])
+        name: RecordField(
+            [path[0] for path in field_paths(name, field, record.get("config", {}))["all"]], field["schema"]
+        )
         for name, field in (
             declared.items() if isinstance(declared, dict) else ((entry["name"], entry) for entry in declared)
         )
     }
 
 
-def _is_irregular(record: Node) -> bool:
+def _has_irregular_keys(record: Node) -> bool:
     """Return whether a record's JSON may omit fields, or have keys that are not fields."""
     fields_node, omission_flags = (
-        _field_list(record),
+        _fields_node(record),
         ("serialization_exclude", "serialization_exclude_if", "init_only"),
     )
     omits = any(field.get(flag) for field in nodes_in(fields_node["fields"]) for flag in omission_flags)

@@ -27,7 +27,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from pydantic import RootModel
 
-from osprotocol._values.inspection.columns import address, flat
+from osprotocol._values.inspection.columns import flatten, object_id
 from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
 from osprotocol._values.inspection.traversal import levels_of
 from osprotocol._values.redaction import SECRETS
@@ -35,10 +35,10 @@ from osprotocol._values.type_metadata import PROVENANCE, Notes, metadata_for, me
 
 Layout: TypeAlias = dict[str, Any]
 
-KEYS: Final = "."
-ITEMS: Final = "*"
-ORDER: Final = "?"
-_MOST_KEYS: Final = 32
+KEYS_LABEL: Final = "."
+ITEMS_LABEL: Final = "*"
+ORDER_LABEL: Final = "?"
+_MAX_KEYS: Final = 32
 """The size up to which an outermost dict is described key by key."""
 
 
@@ -51,16 +51,16 @@ class Provenance(NamedTuple):
         layout: where the records are; see the module's docstring.
         checksum: the checksum of the declared type's classes and fields; empty if a sender wrote the value without a
             type.
-        rivals: the names of the classes that competed with another member of a union in that type.
+        competing_classes: the names of the classes that competed with another member of a union in that type.
         is_needed: whether that type would read other classes without the layout.
         keys_by_class: the keys that each class read, for classes whose JSON may have other keys.
         bases_by_class: the base classes of a sender's classes, nearest first. The receiver may declare only a base.
-        count_by_class: the `census` of a sender's value.
+        count_by_class: the `count_classes` of a sender's value.
     """
 
     layout: Mapping[str, Any] = {}
     checksum: str = ""
-    rivals: Sequence[str] = ()
+    competing_classes: Sequence[str] = ()
     is_needed: bool = False
     keys_by_class: Mapping[str, Sequence[str]] = {}
     bases_by_class: Mapping[str, Sequence[str]] = {}
@@ -87,7 +87,7 @@ def provenance_of(text: str | bytes) -> Provenance:
     return Provenance()
 
 
-def comparable(data: bytes) -> bytes:
+def digest_form(data: bytes) -> bytes:
     """Return a stored value in the form that digests cover.
 
     Release 0.3.0 wrote neither a provenance nor the locations of secrets, and digests must stay the same. Both are
@@ -101,7 +101,7 @@ def comparable(data: bytes) -> bytes:
     return data.rstrip() + metadata_for(notes).encode()
 
 
-def name_of(cls: type) -> str:
+def short_class_name(cls: type) -> str:
     """Return the stored name of a class, which omits its module, enclosing function and type arguments."""
     return cls.__qualname__.partition("[")[0].rpartition("<locals>.")[2]
 
@@ -111,25 +111,25 @@ def declared_fields(cls: type) -> Mapping[str, Any] | None:
     return getattr(cls, "__pydantic_fields__", getattr(cls, "__dataclass_fields__", None))
 
 
-def census(value: Any) -> Counter[str]:
+def count_classes(value: Any) -> Counter[str]:
     """Count the records, named tuples and plain enum members in a value, by ``module:name`` of their classes.
 
     Comparing the counts before and after loading shows whether a union has replaced one class by another.
     """
     count_by_class = Counter[str]()
-    for cls, count in Counter(map(type, flat(level for level, _ in levels_of(value)))).items():
+    for cls, count in Counter(map(type, flatten(level for level, _ in levels_of(value)))).items():
         # Members of str and int enums equal those of another enum with the same value, so a swap does no harm.
         is_plain_enum = issubclass(cls, Enum) and not issubclass(cls, str | int)
         if is_plain_enum or hasattr(cls, "_fields") or kind_of_class(cls) == "record":
-            count_by_class[f"{cls.__module__}:{name_of(cls)}"] += count
+            count_by_class[f"{cls.__module__}:{short_class_name(cls)}"] += count
     return count_by_class
 
 
 def layout_of(value: Any) -> Layout:
     """Return the layout of a value; an empty dict if the value has no records."""
-    if type(value) is dict and len(value) <= _MOST_KEYS and {str}.issuperset(map(type, value)):
+    if type(value) is dict and len(value) <= _MAX_KEYS and {str}.issuperset(map(type, value)):
         layout_by_key = {key: inner for key, part in value.items() if (inner := _layout([part], frozenset()))}
-        return {KEYS: layout_by_key} if layout_by_key else {}
+        return {KEYS_LABEL: layout_by_key} if layout_by_key else {}
     return _layout([value], frozenset())
 
 
@@ -138,12 +138,12 @@ def _label(cls: type) -> str:
     """Return the label for instances of a class; an empty string if they are neither records nor containers."""
     kind = kind_of_class(cls)
     if kind in ("sequence", "set", "mapping"):
-        return ITEMS
-    return name_of(cls) if kind == "record" and declared_fields(cls) is not None else ""
+        return ITEMS_LABEL
+    return short_class_name(cls) if kind == "record" and declared_fields(cls) is not None else ""
 
 
 def _contains_itself(value: Any) -> bool:
-    return any(address(value) in map(address, level) for level, _ in islice(levels_of(value), 1, None))
+    return any(object_id(value) in map(object_id, level) for level, _ in islice(levels_of(value), 1, None))
 
 
 def _layout(values: list[Any], ancestors: frozenset[int]) -> Layout:
@@ -160,24 +160,24 @@ def _layout(values: list[Any], ancestors: frozenset[int]) -> Layout:
     layout: Layout = {}
     for label in sorted(distinct_labels - {""}):
         group = list(compress(values, map(label.__eq__, labels)))
-        if label != ITEMS:
+        if label != ITEMS_LABEL:
             layout[label] = _layout_of_fields(group, ancestors)
         elif inner := _layout_of_items(group, ancestors):
-            layout[ITEMS] = inner
+            layout[ITEMS_LABEL] = inner
     if layout and len(distinct_labels) > 1:
         index_by_label = {label: index for index, label in enumerate(layout)}
-        layout[ORDER] = list(map(index_by_label.get, labels, repeat(-1)))
+        layout[ORDER_LABEL] = list(map(index_by_label.get, labels, repeat(-1)))
     return layout
 
 
 def _layout_of_fields(records: list[Any], ancestors: frozenset[int]) -> Layout:
     """Return, by field name, the layouts of those fields of some records that hold further records."""
-    addresses = frozenset(map(address, records))
+    addresses = frozenset(map(object_id, records))
     if _has_cycle(records, ancestors & addresses):
         return {}
     classes = set(map(type, records))
     layout: Layout = {}
-    for name in sorted(set(flat(filter(None, map(declared_fields, classes))))):
+    for name in sorted(set(flatten(filter(None, map(declared_fields, classes))))):
         column = list(map(getattr, records, repeat(name), repeat(None)))
         if SCALARS.issuperset(map(type, column)):
             continue
@@ -188,11 +188,13 @@ def _layout_of_fields(records: list[Any], ancestors: frozenset[int]) -> Layout:
 
 def _layout_of_items(containers: list[Any], ancestors: frozenset[int]) -> Layout:
     """Return the layout of the items of some containers, taken together as one column."""
-    addresses = frozenset(map(address, filter(None, containers)))
+    addresses = frozenset(map(object_id, filter(None, containers)))
     if _has_cycle(containers, ancestors & addresses):
         return {}
     mapping_classes = {cls for cls in set(map(type, containers)) if kind_of_class(cls) == "mapping"}
-    items = flat([container.values() if type(container) in mapping_classes else container for container in containers])
+    items = flatten(
+        [container.values() if type(container) in mapping_classes else container for container in containers]
+    )
     return _layout(items, ancestors | addresses)
 
 
@@ -201,4 +203,4 @@ def _has_cycle(values: list[Any], met_before: frozenset[int]) -> bool:
 
     `met_before` identifies the values that also occur on a level above. They may merely be shared, so each is checked.
     """
-    return bool(met_before) and any(_contains_itself(value) for value in values if address(value) in met_before)
+    return bool(met_before) and any(_contains_itself(value) for value in values if object_id(value) in met_before)

@@ -8,9 +8,9 @@ change:
     fields   notes on the fields of a record, or on the values of a mapping with string keys, by name
     items    notes on the items of a sequence, or on the values of any other mapping, by position; 0 for none
     keys     notes on the keys of a mapping, by position
-    members  notes on the members of a set, by `label_of`
-    as       the class that JSON has no form for, as a key of `_CLASSES`
-    factory  the default factory of a defaultdict, as a key of `_FACTORIES`
+    members  notes on the members of a set, by `set_member_key`
+    as       the class that JSON has no form for, as a key of `_CONVERSION_BY_NAME`
+    factory  the default factory of a defaultdict, as a key of `_FACTORY_BY_NAME`
     maxlen   the maximum length of a deque
     set      the fields of a model that were explicitly set
     own      further notes on a record, by class name; they apply only if it is read as that class
@@ -25,7 +25,7 @@ change:
 
 These keys occur only on the whole value, and other modules apply them:
 
-    exact    the value must be read with `CompiledType.exact`
+    exact    the value must be read with `CompiledType.exact_validator`
     of       the value's `Provenance`
     given    on the outcome of an approval: fields that nobody edited are returned as the code passed them
     secrets  a JSON Schema that marks what the value's types declare as secret
@@ -56,10 +56,10 @@ from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.kinds import fields_of, kind_of, parts_of, set_field
 from osprotocol._values.iterators import Drained, Restored
 from osprotocol._values.serialization import binary
-from osprotocol._values.serialization.provenance import ORDER
+from osprotocol._values.serialization.provenance import ORDER_LABEL
 from osprotocol._values.type_metadata import Notes
 
-FROM_TEXT: Final[dict[type, Callable[[str], Any]]] = {
+PARSER_BY_CLASS: Final[dict[type, Callable[[str], Any]]] = {
     UUID: UUID,
     Decimal: Decimal,
     **{cls: cls.fromisoformat for cls in map(unfrozen, (date, time, datetime))},
@@ -75,7 +75,7 @@ class _Conversion(NamedTuple):
     convert: Callable[[Any], Any]  # from `loaded` back to `original`
 
 
-_CLASSES: Final[dict[str, _Conversion]] = {
+_CONVERSION_BY_NAME: Final[dict[str, _Conversion]] = {
     "tuple": _Conversion(tuple, list, tuple),
     "deque": _Conversion(deque, list, deque),
     "iterator": _Conversion(Drained, list, Restored),
@@ -87,12 +87,14 @@ _CLASSES: Final[dict[str, _Conversion]] = {
     "frozenset": _Conversion(frozenset, set, frozenset),
     "int": _Conversion(int, str, int),
     "bytes": _Conversion(bytes, str, str.encode),
-    **{cls.__name__: _Conversion(cls, str, parse) for cls, parse in FROM_TEXT.items()},
+    **{cls.__name__: _Conversion(cls, str, parse) for cls, parse in PARSER_BY_CLASS.items()},
 }
 """The conversion for each value of the note ``as``."""
-_NAMES: Final = {(cls, read): name for name, (cls, read, _) in _CLASSES.items() if cls is not bytes}
+_NAME_BY_CLASSES: Final = {
+    (cls, read): name for name, (cls, read, _) in _CONVERSION_BY_NAME.items() if cls is not bytes
+}
 """The value of ``as`` for each (original class, class read). `RoundTrip` writes the note for bytes by itself."""
-_FACTORIES: Final[dict[str, Any]] = {"": None} | {
+_FACTORY_BY_NAME: Final[dict[str, Any]] = {"": None} | {
     cls.__name__: cls
     for cls in (list, dict, set, frozenset, tuple, int, float, bool, str, bytes, Decimal, deque, Counter, OrderedDict)
 }
@@ -102,14 +104,14 @@ _MINUTE: Final = timedelta(minutes=1)
 
 def class_note(cls: type, loaded_class: type) -> Notes:
     """Return the note that converts a loaded value back to the class `cls`; an empty dict if no note can."""
-    name = _NAMES.get((cls, loaded_class))
+    name = _NAME_BY_CLASSES.get((cls, loaded_class))
     return {} if name is None else {"as": name}
 
 
 def may_depend_on_key_order(notes: Notes) -> bool:
     """Return whether any note relies on position or order, and so may not fit JSON whose keys were reordered."""
     text = to_json(notes).decode()
-    return any(fragment in text for fragment in ('"items":[', '"keys":[', f'"{ORDER}":[', '"as":"OrderedDict"'))
+    return any(fragment in text for fragment in ('"items":[', '"keys":[', f'"{ORDER_LABEL}":[', '"as":"OrderedDict"'))
 
 
 def is_too_new_for_0_3(notes: Notes) -> bool:
@@ -118,12 +120,12 @@ def is_too_new_for_0_3(notes: Notes) -> bool:
 
 
 def is_too_new_for_0_2(notes: Notes) -> bool:
-    """Return whether the notes use what workers of release 0.2 do not know: ``binary``, ``own`` or `FROM_TEXT`."""
-    fragments = '"binary":true', '"own":{', *(f'"as":"{cls.__name__}"' for cls in FROM_TEXT)
+    """Return whether the notes use what release 0.2 does not know: ``binary``, ``own`` or `PARSER_BY_CLASS`."""
+    fragments = '"binary":true', '"own":{', *(f'"as":"{cls.__name__}"' for cls in PARSER_BY_CLASS)
     return any(map(to_json(notes).decode().__contains__, fragments))
 
 
-def details_of(value: Any) -> Notes:
+def detail_notes(value: Any) -> Notes:
     """Return the notes for what JSON loses of a value itself, such as a time zone. Its class and parts are ignored."""
     if isinstance(value, datetime | time):
         notes: Notes = {"fold": 1} if value.fold else {}
@@ -139,19 +141,19 @@ def details_of(value: Any) -> Notes:
     if isinstance(value, deque) and value.maxlen is not None:
         return {"maxlen": value.maxlen}
     if isinstance(value, defaultdict):
-        names = [name for name, factory in _FACTORIES.items() if factory is value.default_factory]
+        names = [name for name, factory in _FACTORY_BY_NAME.items() if factory is value.default_factory]
         return {"factory": names[0]} if names else {}
     return {}
 
 
-def label_of(member: Any) -> str:
+def set_member_key(member: Any) -> str:
     """Return a short hash that identifies a member of a set, which has no stable position.
 
     The hash is the same in every process, and before and after the member's notes are applied.
     """
     kind = kind_of(member)
     if kind in ("sequence", "set", "record"):
-        labels = [label_of(part) for _, part in parts_of(member)]
+        labels = [set_member_key(part) for _, part in parts_of(member)]
         data = "".join(sorted(labels) if kind == "set" else labels).encode()
     else:
         data = to_json(member, fallback=str, bytes_mode="hex")
@@ -168,39 +170,39 @@ def restore(value: Any, notes: Notes) -> Any:
     if "items" in notes or "keys" in notes:
         value = _restore_items(value, notes.get("items", ()), notes.get("keys", ()))
     if "members" in notes and isinstance(value, set | frozenset):
-        value = type(value)([restore(member, notes["members"].get(label_of(member), {})) for member in value])
+        value = type(value)([restore(member, notes["members"].get(set_member_key(member), {})) for member in value])
     if "own" in notes:
         value = restore(value, notes["own"].get(type(value).__name__, {}))
     if "set" in notes and isinstance(value, BaseModel):
         field_names = value.__dict__.keys() | (value.__pydantic_extra__ or ())
         object.__setattr__(value, "__pydantic_fields_set__", field_names.intersection(notes["set"]))
         return value
-    return restore_itself(value, notes)
+    return restore_shallow(value, notes)
 
 
-def restore_itself(value: Any, notes: Notes) -> Any:
+def restore_shallow(value: Any, notes: Notes) -> Any:
     """Apply only the notes on a value itself, not those on its parts. The value passed in is not changed."""
     if "as" in notes:
-        _, loaded_class, convert = _CLASSES[notes["as"]]
+        _, loaded_class, convert = _CONVERSION_BY_NAME[notes["as"]]
         value = convert(value) if type(value) is loaded_class else value
     if "factory" in notes and type(value) is defaultdict:
-        value = defaultdict(_FACTORIES[notes["factory"]], value)
+        value = defaultdict(_FACTORY_BY_NAME[notes["factory"]], value)
     if "maxlen" in notes and type(value) is deque and len(value) <= notes["maxlen"]:
         value = deque(value, notes["maxlen"])
     if "flags" in notes and isinstance(value, re.Pattern):
         value = re.compile(value.pattern, notes["flags"] & ~re.DEBUG)
     if "array" in notes and isinstance(value, str):
-        value = arrays.from_text(value)
+        value = arrays.from_data_url(value)
     if "binary" in notes and isinstance(value, bytes) and value.startswith(b"data:") and value.isascii():
         value = binary.from_text(value.decode())
     if "numpy" in notes:
-        value = scalars.as_numpy(value, notes["numpy"])
+        value = scalars.restore_numpy(value, notes["numpy"])
     if "pandas" in notes:
-        value = scalars.as_pandas(value, notes["pandas"])
-    return _in_zone(value, notes) if isinstance(value, datetime | time) else value
+        value = scalars.restore_pandas(value, notes["pandas"])
+    return _restore_time_zone(value, notes) if isinstance(value, datetime | time) else value
 
 
-def _in_zone(moment: datetime | time, notes: Notes) -> datetime | time:
+def _restore_time_zone(moment: datetime | time, notes: Notes) -> datetime | time:
     """Return a datetime or time with the zone, zone name and fold that the notes record."""
     offset = None if moment.tzinfo is None else moment.utcoffset()
     if "tzname" in notes and offset is not None:
@@ -234,20 +236,20 @@ def _restore_fields(value: Any, notes_by_name: dict[str, Notes]) -> None:
 def _restore_items(value: Any, item_notes: list[Any], key_notes: list[Any]) -> Any:
     """Apply notes by position to the items and keys of a container. Only a tuple is replaced by a new object."""
     if isinstance(value, dict):
-        pairs = list(zip(_each(value, key_notes), _each(value.values(), item_notes), strict=True))
+        pairs = list(zip(_restore_each(value, key_notes), _restore_each(value.values(), item_notes), strict=True))
         value.clear()
         for key, part in pairs:
             value[key] = part
     elif isinstance(value, list | deque):
-        parts = _each(value, item_notes)
+        parts = _restore_each(value, item_notes)
         value.clear()
         value.extend(parts)
     elif isinstance(value, tuple):
-        return tuple.__new__(type(value), _each(value, item_notes))
+        return tuple.__new__(type(value), _restore_each(value, item_notes))
     return value
 
 
-def _each(parts: Any, notes_by_position: list[Any]) -> list[Any]:
+def _restore_each(parts: Any, notes_by_position: list[Any]) -> list[Any]:
     """Return the parts as a list, each with the notes at its position applied."""
     restored = list(parts)
     for position, notes in enumerate(notes_by_position[: len(restored)]):

@@ -25,14 +25,14 @@ from pydantic import BaseModel
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import unfrozen
 from osprotocol._values.frames import arrays, scalars
-from osprotocol._values.inspection.columns import MANY, IrregularError
-from osprotocol._values.inspection.kinds import LIVE, SCALARS, fields_of, kind_of, kind_of_class
+from osprotocol._values.inspection.columns import MIN_BULK_ITEMS, NotColumnarError
+from osprotocol._values.inspection.kinds import LIVE_KINDS, SCALARS, fields_of, kind_of, kind_of_class
 from osprotocol._values.inspection.traversal import classes_in
 from osprotocol._values.iterators import Drained
 from osprotocol._values.problems import find_problem, path_of
 from osprotocol._values.serialization.binary import as_utf8
-from osprotocol._values.serialization.bulk_roundtrip import FLAT, SameColumns
-from osprotocol._values.serialization.restoration import class_note, details_of, label_of, restore_itself
+from osprotocol._values.serialization.bulk_roundtrip import EQUALITY_SAFE_CLASSES, ColumnComparer
+from osprotocol._values.serialization.restoration import class_note, detail_notes, restore_shallow, set_member_key
 from osprotocol._values.type_metadata import Notes
 
 _MISSING: Any = object()
@@ -53,7 +53,7 @@ class Loss(NamedTuple):
     is_excluded: bool = False
 
 
-class Problem(NamedTuple):
+class RoundTripProblem(NamedTuple):
     """A part of a value that cannot be stored, and the reason.
 
     Attributes:
@@ -85,7 +85,7 @@ class RoundTrip:
     def __init__(self, excluded: Collection[tuple[type, str]] = (), undeclared: Collection[tuple[str, ...]] = ()):
         self.losses: list[Loss] = []
         self.changes: list[Loss] = []
-        self.problems: list[Problem] = []
+        self.problems: list[RoundTripProblem] = []
         self._excluded, self._undeclared = excluded, undeclared
         self._path: list[Any] = []
         """The keys, indexes and field names that lead from the root to the part being compared."""
@@ -95,9 +95,9 @@ class RoundTrip:
         """The pairs that `is_same` is comparing or has found equal, by their ids. Holding them prevents id reuse."""
         # The first flag is False if the copy already has its notes. The second is True while a mapping's keys are
         # compared.
-        self._is_stored, self._is_key = True, False
+        self._collects_notes, self._is_key = True, False
         # Once comparing by columns has failed, it stays off. Otherwise each nested list would try it again.
-        self._is_regular = True
+        self._may_use_columns = True
 
     def compare(self, value: Any, loaded: Any) -> Notes:
         """Return the notes that make `loaded` the same as `value`, as far as notes can. Neither argument is changed.
@@ -108,26 +108,26 @@ class RoundTrip:
         if value is loaded or len(self._path) > 2 * limits.JSON_DEPTH:
             return {}
         if cls is type(loaded) and isinstance(value, BaseModel):
-            return self._model(value, loaded)
+            return self._compare_models(value, loaded)
         kind, notes = kind_of_class(cls), Notes()
         # Records and plain containers that keep their class never need notes of their own.
-        if self._is_stored and not (cls is type(loaded) and (kind == "record" or cls in (list, tuple, dict))):
-            notes = self._notes(value, loaded)
+        if self._collects_notes and not (cls is type(loaded) and (kind == "record" or cls in (list, tuple, dict))):
+            notes = self._shallow_notes(value, loaded)
             # Apply the notes, so that only the remaining differences are reported. A `Drained` list would become an
             # iterator, whose items could not be compared.
             if cls is not Drained and notes:
-                loaded = restore_itself(loaded, notes)
-        if cls is not type(loaded) and unfrozen(cls) is not type(loaded) and not self._may_differ(value, loaded):
+                loaded = restore_shallow(loaded, notes)
+        if cls is not type(loaded) and unfrozen(cls) is not type(loaded) and not self._check_other_class(value, loaded):
             return notes if "as" in notes else {}
         if kind == "sequence":
-            return notes | self._sequence(value, loaded)
+            return notes | self._compare_sequences(value, loaded)
         if kind == "mapping":
-            return notes | self._mapping(value, loaded)
+            return notes | self._compare_mappings(value, loaded)
         if kind == "record":
-            return notes | self._record(value, loaded)
+            return notes | self._compare_records(value, loaded)
         if kind == "set":
-            return notes | self._set(value, loaded)
-        self._leaf(value, loaded)
+            return notes | self._compare_sets(value, loaded)
+        self._compare_leaves(value, loaded)
         return notes
 
     def is_same(self, first: Any, second: Any) -> bool:
@@ -149,14 +149,14 @@ class RoundTrip:
 
     def compare_restored(self, value: Any, loaded: Any) -> None:
         """Compare a value with a copy to which all notes have already been applied, and record the findings."""
-        self._is_stored = False
+        self._collects_notes = False
         self.compare(value, loaded)
 
-    def _notes(self, value: Any, loaded: Any) -> Notes:
+    def _shallow_notes(self, value: Any, loaded: Any) -> Notes:
         """Return the notes on a value itself, without its parts: details such as a zone, and its class if lost."""
         cls, loaded_class = type(value), type(loaded)
-        notes = details_of(value)
-        if cls is loaded_class and notes == details_of(loaded):
+        notes = detail_notes(value)
+        if cls is loaded_class and notes == detail_notes(loaded):
             notes = {}
         if scalars.name_of(cls) is not None:
             return notes | scalars.notes_on(value)
@@ -164,12 +164,12 @@ class RoundTrip:
         if cls is loaded_class or (cls is int and not self._is_key):
             return notes
         if loaded_class is str:
-            return notes | self._class_of_text(value, loaded)
+            return notes | self._notes_for_string(value, loaded)
         if cls is tuple and self._is_in_undeclared_part():
             return notes
         return notes | class_note(cls, loaded_class)
 
-    def _class_of_text(self, value: Any, text: str) -> Notes:
+    def _notes_for_string(self, value: Any, text: str) -> Notes:
         """Return the notes that convert a loaded string back to the value that it was written for."""
         cls = type(value)
         if arrays.name_of(cls) is not None:
@@ -187,85 +187,93 @@ class RoundTrip:
     def _is_in_undeclared_part(self) -> bool:
         return any(tuple(self._path[: len(path)]) == path for path in self._undeclared)
 
-    def _may_differ(self, value: Any, loaded: Any) -> bool:
+    def _check_other_class(self, value: Any, loaded: Any) -> bool:
         """Record the finding for a value that comes back as another class. Return whether to compare its parts.
 
         Two sequences, two dicts or two equal values are at most a loss. Anything else is a problem.
         """
         cls, loaded_class = type(value), type(loaded)
-        if cls is Drained or (cls is tuple and loaded_class is list and self._is_stored):
+        if cls is Drained or (cls is tuple and loaded_class is list and self._collects_notes):
             return True
         is_alike = any(isinstance(value, base) and isinstance(loaded, base) for base in (list | tuple, dict))
         if not is_alike and not is_equal(value, loaded):
             message = f"{cls.__name__} would come back as {loaded_class.__name__}; declare its type"
-            self.problems.append(self._problem_in(value) or Problem(self._here, message, lacks_type=True))
+            self.problems.append(
+                self._problem_in(value) or RoundTripProblem(self._current_path, message, lacks_type=True)
+            )
             return False
         if cls not in SCALARS:
-            self._lose(f"is a {cls.__name__}, but comes back as a {loaded_class.__name__}; declare its type")
+            self._report_loss(f"is a {cls.__name__}, but comes back as a {loaded_class.__name__}; declare its type")
         return is_alike
 
-    def _problem_in(self, value: Any) -> Problem | None:
+    def _problem_in(self, value: Any) -> RoundTripProblem | None:
         """Return a part that JSON cannot hold at all, such as NaN; None if there is none, or no notes are collected."""
-        path_and_message = find_problem(value, self._here) if self._is_stored else None
-        return None if path_and_message is None else Problem(*path_and_message)
+        path_and_message = find_problem(value, self._current_path) if self._collects_notes else None
+        return None if path_and_message is None else RoundTripProblem(*path_and_message)
 
-    def _leaf(self, value: Any, loaded: Any) -> None:
+    def _compare_leaves(self, value: Any, loaded: Any) -> None:
         """Compare two values that have no parts, and record any difference."""
         cls: Any = type(value)
         kind = kind_of_class(cls)
         if kind == "array":
-            if (difference := arrays.difference(value, loaded)) is not None:
-                self.changes.append(Loss(self._here, f"{self._place} changes when it is stored: {difference}"))
+            if (difference := arrays.describe_difference(value, loaded)) is not None:
+                self.changes.append(
+                    Loss(self._current_path, f"{self._current_subject} changes when it is stored: {difference}")
+                )
         elif isinstance(value, datetime | time) and scalars.name_of(type(value)) != "NaTType":
-            self._moment(value, loaded)
+            self._compare_times(value, loaded)
         elif is_equal(value, loaded):
             return
         # These compare by identity, so being unequal means nothing. Compare an object's attributes instead.
-        elif kind in LIVE and (kind != "object" or cls.__eq__ is object.__eq__):
+        elif kind in LIVE_KINDS and (kind != "object" or cls.__eq__ is object.__eq__):
             if kind == "object" and not self.is_same(*map(self._attributes, (value, loaded))):
-                self._change(value)
+                self._report_change(value)
         # NaN never equals itself. Two NaNs count as the same if they are numpy or pandas scalars, or no notes are
         # collected.
-        elif not (_is_nan(value) and _is_nan(loaded) and (not self._is_stored or scalars.name_of(type(value)))):
-            self._change(value)
+        elif not (_is_nan(value) and _is_nan(loaded) and (not self._collects_notes or scalars.name_of(type(value)))):
+            self._report_change(value)
 
     def _attributes(self, live: Any) -> dict[str, Any]:
         """Return the attributes by which a live object is compared. Only a custom serializer can store one."""
         attributes = getattr(live, "__dict__", {})
-        return {name: part for name, part in attributes.items() if self._is_stored or type(part) in SCALARS}
+        return {name: part for name, part in attributes.items() if self._collects_notes or type(part) in SCALARS}
 
-    def _moment(self, value: datetime | time, loaded: Any) -> None:
+    def _compare_times(self, value: datetime | time, loaded: Any) -> None:
         """Compare two datetimes or times, and record a changed instant or a lost time zone."""
         zone = value.tzinfo
         is_same = value.replace(tzinfo=None) == loaded.replace(tzinfo=None) and value.utcoffset() == loaded.utcoffset()
         if not is_same and value != loaded:
-            self._change(value)
+            self._report_change(value)
         # A zone without a fixed offset has rules, such as daylight saving time, that the stored offset does not keep.
         elif zone is not None and zone.utcoffset(None) is None and not _is_same_zone(zone, loaded.tzinfo):
-            self._lose("loses its time zone; only a zoneinfo.ZoneInfo is kept, and not through a custom serializer")
+            self._report_loss(
+                "loses its time zone; only a zoneinfo.ZoneInfo is kept, and not through a custom serializer"
+            )
 
-    def _change(self, value: Any) -> None:
+    def _report_change(self, value: Any) -> None:
         """Record that the current part comes back unequal: as a problem if JSON cannot hold it, else as a change."""
         if (problem := self._problem_in(value)) is not None:
             self.problems.append(problem)
         else:
-            self.changes.append(Loss(self._here, f"{self._place} changes when it is stored as JSON"))
+            self.changes.append(Loss(self._current_path, f"{self._current_subject} changes when it is stored as JSON"))
 
-    def _sequence(self, value: Any, loaded: Any) -> Notes:
+    def _compare_sequences(self, value: Any, loaded: Any) -> Notes:
         if len(value) != len(loaded):
-            self._change(value)
+            self._report_change(value)
             return {}
-        return self._by_position("items", value, loaded)
+        return self._compare_by_position("items", value, loaded)
 
-    def _by_position(self, note_key: str, parts: Collection[Any], loaded_parts: Collection[Any]) -> Notes:
+    def _compare_by_position(self, note_key: str, parts: Collection[Any], loaded_parts: Collection[Any]) -> Notes:
         """Compare two collections of equal length item by item, and return their notes under `note_key`."""
         classes = set(map(type, parts))
         if classes <= SCALARS and classes == set(map(type, loaded_parts)) and list(parts) == list(loaded_parts):
             return {}
         positions = range(len(parts))
-        notes_by_position = self._by_columns(None, positions, parts, loaded_parts) if len(parts) >= MANY else None
+        notes_by_position = (
+            self._compare_by_columns(None, positions, parts, loaded_parts) if len(parts) >= MIN_BULK_ITEMS else None
+        )
         if notes_by_position is None:
-            notes_by_position = self._parts(None, zip(positions, parts, loaded_parts, strict=True))
+            notes_by_position = self._compare_parts(None, zip(positions, parts, loaded_parts, strict=True))
         # The list ends at the last item that has notes, and 0 stands for an item without any.
         return (
             {note_key: list(map(notes_by_position.get, range(max(notes_by_position) + 1), repeat(0)))}
@@ -273,23 +281,23 @@ class RoundTrip:
             else {}
         )
 
-    def _by_columns(
+    def _compare_by_columns(
         self, owner: type | None, keys: Iterable[Any], parts: Iterable[Any], loaded_parts: Iterable[Any]
     ) -> dict[Any, Notes] | None:
-        """Return the same as `_parts`, by the fast path for long collections; None if `_parts` must be used."""
+        """Return the result of `_compare_parts` by the fast path for long collections; None if it does not apply."""
         classes_with_exclusions = {cls for cls, _ in self._excluded}
-        if not (self._is_stored and self._is_regular) or owner in classes_with_exclusions:
+        if not (self._collects_notes and self._may_use_columns) or owner in classes_with_exclusions:
             return None
         try:
-            notes = SameColumns(classes_with_exclusions, _notes_on_leaf).compare(
+            notes = ColumnComparer(classes_with_exclusions, _notes_on_leaf).compare(
                 list(parts), list(loaded_parts), len(self._path)
             )
-        except IrregularError:
-            self._is_regular = False
+        except NotColumnarError:
+            self._may_use_columns = False
             return None
         return dict(compress(zip(keys, cast("list[Notes]", notes), strict=True), notes))
 
-    def _parts(self, owner: type | None, triples: Iterable[tuple[Any, Any, Any]]) -> dict[Any, Notes]:
+    def _compare_parts(self, owner: type | None, triples: Iterable[tuple[Any, Any, Any]]) -> dict[Any, Notes]:
         """Compare the parts of one container or record, and return the notes by key.
 
         Args:
@@ -302,24 +310,26 @@ class RoundTrip:
         for key, part, loaded in triples:
             cls = type(part)
             if cls is type(loaded):  # Fast path: handle the most common parts without a recursive call.
-                if cls in FLAT or (cls is datetime and (part.tzinfo is None or part.tzinfo is UTC) and not part.fold):
+                if cls in EQUALITY_SAFE_CLASSES or (
+                    cls is datetime and (part.tzinfo is None or part.tzinfo is UTC) and not part.fold
+                ):
                     if part == loaded:
                         continue
                 elif cls is list and SCALARS.issuperset(map(type, part)) and is_equal(part, loaded):
                     continue
             path[-1] = key
-            if excluded and (owner, key) in excluded and not self._is_written(part, loaded):
+            if excluded and (owner, key) in excluded and not self._survives_exclusion(part, loaded):
                 advice = "remove exclude from it, or pass the value in another way"
-                self._lose(f"is excluded from JSON, so its value is lost; {advice}", is_excluded=True)
+                self._report_loss(f"is excluded from JSON, so its value is lost; {advice}", is_excluded=True)
             elif loaded is _MISSING or part is _MISSING:
-                self._change(None)
+                self._report_change(None)
             elif notes := self.compare(part, loaded):
                 notes_by_key[key] = notes
         path.pop()
         self._owners.pop()
         return notes_by_key
 
-    def _is_written(self, part: Any, loaded: Any) -> bool:
+    def _survives_exclusion(self, part: Any, loaded: Any) -> bool:
         """Return whether a possibly excluded field survives, because it has its default or was written after all."""
         if self.is_same(part, loaded):
             return True
@@ -327,77 +337,81 @@ class RoundTrip:
         trial.compare(part, loaded)
         return not (trial.changes or trial.problems)
 
-    def _mapping(self, value: Mapping[Any, Any], loaded: Mapping[Any, Any]) -> Notes:
+    def _compare_mappings(self, value: Mapping[Any, Any], loaded: Mapping[Any, Any]) -> Notes:
         """Compare two mappings: by name if all keys are strings, and otherwise their keys and values by position."""
         if isinstance(value, defaultdict) and value.default_factory is not getattr(loaded, "default_factory", None):
-            self._lose("loses its default_factory; use a built-in class such as list or int, or a plain dict")
+            self._report_loss("loses its default_factory; use a built-in class such as list or int, or a plain dict")
         if set(map(type, value)) | set(map(type, loaded)) <= {str}:
             if value.keys() != loaded.keys() and (problem := self._problem_in(dict.fromkeys(value))):
                 self.problems.append(problem)
-            return self._by_name(dict, value, loaded)
+            return self._compare_by_name(dict, value, loaded)
         if len(value) != len(loaded):
-            self._change(value)
+            self._report_change(value)
             return {}
         self._is_key = True
-        key_notes = self._by_position("keys", value.keys(), loaded.keys())
+        key_notes = self._compare_by_position("keys", value.keys(), loaded.keys())
         self._is_key = False
-        return key_notes | self._by_position("items", value.values(), loaded.values())
+        return key_notes | self._compare_by_position("items", value.values(), loaded.values())
 
-    def _by_name(self, owner: type, parts: Mapping[str, Any], loaded_parts: Mapping[str, Any]) -> Notes:
+    def _compare_by_name(self, owner: type, parts: Mapping[str, Any], loaded_parts: Mapping[str, Any]) -> Notes:
         """Compare the fields of a record or the values of a mapping by name, and return their notes as ``fields``."""
         if tuple(parts) == tuple(loaded_parts):
-            is_long = owner is dict and len(parts) >= MANY
-            notes_by_name = self._by_columns(owner, parts, parts.values(), loaded_parts.values()) if is_long else None
+            is_long = owner is dict and len(parts) >= MIN_BULK_ITEMS
+            notes_by_name = (
+                self._compare_by_columns(owner, parts, parts.values(), loaded_parts.values()) if is_long else None
+            )
             if notes_by_name is None:
-                notes_by_name = self._parts(owner, zip(parts, parts.values(), loaded_parts.values(), strict=True))
+                notes_by_name = self._compare_parts(
+                    owner, zip(parts, parts.values(), loaded_parts.values(), strict=True)
+                )
         else:
             names = dict.fromkeys((*parts, *loaded_parts))
-            notes_by_name = self._parts(
+            notes_by_name = self._compare_parts(
                 owner, ((name, parts.get(name, _MISSING), loaded_parts.get(name, _MISSING)) for name in names)
             )
         return {"fields": notes_by_name} if notes_by_name else {}
 
-    def _set(self, value: Collection[Any], loaded: Collection[Any]) -> Notes:
-        """Compare two sets, pairing their members by `label_of`."""
+    def _compare_sets(self, value: Collection[Any], loaded: Collection[Any]) -> Notes:
+        """Compare two sets, pairing their members by `set_member_key`."""
         if set(map(type, value)) <= SCALARS and value == loaded:
             return {}
-        members, loaded_members = ({label_of(member): member for member in group} for group in (value, loaded))
+        members, loaded_members = ({set_member_key(member): member for member in group} for group in (value, loaded))
         if members.keys() != loaded_members.keys():
             if value != loaded:
-                self._change(value)
+                self._report_change(value)
             return {}
         labels = sorted(members)
-        notes_by_index = self._parts(
+        notes_by_index = self._compare_parts(
             None, ((index, members[label], loaded_members[label]) for index, label in enumerate(labels))
         )
         return {"members": {labels[index]: notes for index, notes in notes_by_index.items()}} if notes_by_index else {}
 
-    def _model(self, value: BaseModel, loaded: BaseModel) -> Notes:
+    def _compare_models(self, value: BaseModel, loaded: BaseModel) -> Notes:
         """Compare two pydantic models: their fields, which of those were set, and their private attributes."""
         cls, parts, loaded_parts = type(value), value.__dict__, loaded.__dict__
         # Usually `__dict__` holds exactly the fields, which saves building a dict for each model.
         has_only_fields = parts.keys() == loaded_parts.keys() == cls.__pydantic_fields__.keys()
         if not has_only_fields or value.__pydantic_extra__ or loaded.__pydantic_extra__:
             parts, loaded_parts = fields_of(value), fields_of(loaded)
-        notes = self._by_name(cls, parts, loaded_parts)
+        notes = self._compare_by_name(cls, parts, loaded_parts)
         if value.__pydantic_fields_set__ != loaded.__pydantic_fields_set__:
             notes["set"] = sorted(value.__pydantic_fields_set__)
         if private := getattr(value, "__pydantic_private__", None):
-            self._unstored(cls, "private attribute", private, loaded.__pydantic_private__ or {})
+            self._report_unstored(cls, "private attribute", private, loaded.__pydantic_private__ or {})
         return notes
 
-    def _record(self, value: Any, loaded: Any) -> Notes:
+    def _compare_records(self, value: Any, loaded: Any) -> Notes:
         """Compare two records other than models. An attribute that is not a field is a loss unless it is recreated."""
         cls, parts = type(value), fields_of(value)
         attributes = getattr(value, "__dict__", parts)
         if non_fields := attributes.keys() - parts.keys():
             names = [name for name in sorted(non_fields) if not isinstance(getattr(cls, name, None), cached_property)]
-            self._unstored(
+            self._report_unstored(
                 cls, "attribute", {name: attributes[name] for name in names if name[:2] != "__"}, vars(loaded)
             )
-        return self._by_name(cls, parts, fields_of(loaded))
+        return self._compare_by_name(cls, parts, fields_of(loaded))
 
-    def _unstored(
+    def _report_unstored(
         self, cls: type, attribute_kind: str, attributes: Mapping[str, Any], loaded_attributes: Mapping[str, Any]
     ) -> None:
         """Record a loss for each attribute that is not stored and does not come back with the same value."""
@@ -406,19 +420,19 @@ class RoundTrip:
                 text = (
                     f"the {attribute_kind} {cls.__name__}.{name} is not stored, so its value is lost; make it a field"
                 )
-                self.losses.append(Loss(f"{self._here}.{name}", text))
+                self.losses.append(Loss(f"{self._current_path}.{name}", text))
 
-    def _lose(self, text: str, *, is_excluded: bool = False) -> None:
-        """Record a loss of the current part. `text` completes a sentence whose subject is `_place`."""
-        self.losses.append(Loss(self._here, f"{self._place} {text}", is_excluded))
+    def _report_loss(self, text: str, *, is_excluded: bool = False) -> None:
+        """Record a loss of the current part. `text` completes a sentence whose subject is `_current_subject`."""
+        self.losses.append(Loss(self._current_path, f"{self._current_subject} {text}", is_excluded))
 
     @property
-    def _here(self) -> str:
+    def _current_path(self) -> str:
         """The path of the part being compared, such as ``$.items[2].price``."""
         return path_of(tuple(self._path))
 
     @property
-    def _place(self) -> str:
+    def _current_subject(self) -> str:
         """How messages name the part being compared: by its innermost record field, as in "the field Order.total".
 
         Outside of records, it is named by a key of a dict, or as "an item" or "the value".
@@ -444,7 +458,7 @@ def is_same(first: Any, second: Any) -> bool:
     """Return whether two values that were read from JSON are equal, even if they hold arrays or numpy's NaN."""
     kinds = set(map(kind_of_class, classes_in(first)))
     return ("array" not in kinds and is_equal(first, second)) or (
-        kinds.isdisjoint(LIVE) and RoundTrip().is_same(first, second)
+        kinds.isdisjoint(LIVE_KINDS) and RoundTrip().is_same(first, second)
     )
 
 

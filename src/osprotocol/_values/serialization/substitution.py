@@ -20,10 +20,10 @@ from osprotocol._values.inspection.kinds import SCALARS, kind_of, parts_of, set_
 from osprotocol._values.inspection.traversal import classes_in
 from osprotocol._values.iterators import Drained
 from osprotocol._values.problems import TOO_DEEP, path_to
-from osprotocol._values.serialization.restoration import class_note, details_of, restore_itself
+from osprotocol._values.serialization.restoration import class_note, detail_notes, restore_shallow
 from osprotocol.errors import InvalidValueError
 
-DICTS: Final[frozenset[type]] = frozenset((OrderedDict, Counter, defaultdict))
+DICT_SUBCLASSES: Final[frozenset[type]] = frozenset((OrderedDict, Counter, defaultdict))
 """The subclasses of dict that a value's type metadata can restore."""
 _DJANGO_LAZY: Final = "django.utils.functional"
 
@@ -105,10 +105,14 @@ def with_plain_times(value: Any, classes: Collection[type], what: str) -> Any:
 
     `classes` are all the classes in the value.
     """
-    return replace_parts(value, _is_odd_time, _plain_time, what) if any(map(_is_odd_time, classes)) else value
+    return (
+        replace_parts(value, _is_unwritable_time, _plain_time, what)
+        if any(map(_is_unwritable_time, classes))
+        else value
+    )
 
 
-def _is_odd_time(cls: type) -> bool:
+def _is_unwritable_time(cls: type) -> bool:
     return scalars.name_of(cls) in ("NaTType", "Timedelta")
 
 
@@ -117,7 +121,7 @@ def _plain_time(part: Any, path: str) -> timedelta | None:
 
 
 def with_dict_classes(valid: Any, original: Any, depth: int = 0) -> Any:
-    """Return a validated value in which each of the `DICTS` has the class that it had in the `original` value.
+    """Return a validated value in which each of the `DICT_SUBCLASSES` has the class that it had in `original`.
 
     Only lists, tuples and dicts are searched, and only where both values have the same shape.
     """
@@ -134,6 +138,6 @@ def with_dict_classes(valid: Any, original: Any, depth: int = 0) -> Any:
     if cls is not dict or not isinstance(original, dict) or valid.keys() != original.keys():
         return valid
     rebuilt = {key: with_dict_classes(part, original[key], depth + 1) for key, part in valid.items()}
-    notes = class_note(type(original), dict) | details_of(original)
+    notes = class_note(type(original), dict) | detail_notes(original)
     # A defaultdict whose factory cannot be stored stays a plain dict.
-    return rebuilt if type(original) is defaultdict and "factory" not in notes else restore_itself(rebuilt, notes)
+    return rebuilt if type(original) is defaultdict and "factory" not in notes else restore_shallow(rebuilt, notes)

@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Coroutine, Generator
 from typing import Any
 
-from osprotocol._values.serialization.codec import Codec, Report
+from osprotocol._values.serialization.codec import Codec, LossReporter
 from osprotocol._values.serialization.roundtrip import Loss
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
 
-class TaskResult(Codec[Any]):
+class TaskResultCodec(Codec[Any]):
     """A `Codec` that drops an unstorable result if nobody wants it, instead of raising an error.
 
     A result is unwanted if the task is annotated ``-> None``, or if it has ``keep=0`` and no declared result type.
@@ -34,9 +34,9 @@ class TaskResult(Codec[Any]):
         try:
             return super().drain(value) if self._is_wanted else value
         except InvalidValueError as error:
-            raise _explained(error) from None
+            raise _with_advice(error) from None
 
-    def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, Any]:
+    def dump(self, value: Any, report: LossReporter | None = None) -> tuple[bytes, Any]:
         try:
             return super().dump(value, report)
         except (InvalidValueError, LimitExceededError) as error:
@@ -44,13 +44,13 @@ class TaskResult(Codec[Any]):
             if isinstance(value, Coroutine | Generator):
                 raise
             if self._is_wanted:
-                raise _explained(error) from None
+                raise _with_advice(error) from None
         if report is not None:
             report(self.what, [Loss("$", f"the {type(value).__name__} value is not stored; the result is None")])
         return b"null", None
 
 
-def _explained(error: Exception) -> Exception:
+def _with_advice(error: Exception) -> Exception:
     """Add advice about ``-> None`` to the last problem of an `InvalidValueError`. Return other errors unchanged."""
     if not isinstance(error, InvalidValueError):
         return error

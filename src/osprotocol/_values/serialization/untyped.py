@@ -24,20 +24,26 @@ from osprotocol._values.attachments import attachment_of, link_of
 from osprotocol._values.frames import scalars
 from osprotocol._values.identity.sets import SETS, in_order, with_sorted_sets
 from osprotocol._values.inspection.kinds import SCALARS, fields_of, kind_of, parts_of
-from osprotocol._values.inspection.traversal import PLAIN, classes_in
-from osprotocol._values.iterators import Allowance, is_lazy
+from osprotocol._values.inspection.traversal import JSON_CLASSES, classes_in
+from osprotocol._values.iterators import IteratorBudget, is_lazy
 from osprotocol._values.problems import find_problem, is_utf8
 from osprotocol._values.serialization import binary
-from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
+from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_json_data
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
-from osprotocol._values.serialization.declared_secrets import marked, schema_with_secrets
+from osprotocol._values.serialization.declared_secrets import schema_with_secrets, with_secrets_marked
 from osprotocol._values.serialization.encrypted_fields import may_encrypt, with_encrypted_fields
 from osprotocol._values.serialization.losses import warn_of_losses
-from osprotocol._values.serialization.provenance import Provenance, census, declared_fields, layout_of, name_of
-from osprotocol._values.serialization.restoration import class_note, details_of, label_of, restore
+from osprotocol._values.serialization.provenance import (
+    Provenance,
+    count_classes,
+    declared_fields,
+    layout_of,
+    short_class_name,
+)
+from osprotocol._values.serialization.restoration import class_note, detail_notes, restore, set_member_key
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip
 from osprotocol._values.serialization.substitution import replace_parts, with_plain_times
-from osprotocol._values.serialization.write_errors import WRITE_ERRORS, unwritable
+from osprotocol._values.serialization.write_errors import WRITE_ERRORS, explain_write_error
 from osprotocol._values.type_metadata import Notes, ValueWithMetadata, metadata_for, notes_in
 from osprotocol.documents import File, Link
 from osprotocol.errors import InvalidValueError, LimitExceededError
@@ -55,7 +61,7 @@ Role: TypeAlias = Literal["message", "answer", "reply", "edit", "editable", "sho
 In a message, a record has all its fields under their names. In any other role, it is written as its class specifies,
 with aliases.
 """
-_Own: TypeAlias = dict[int, Notes]
+_OwnNotes: TypeAlias = dict[int, Notes]
 """By the id of a record, the notes that apply only if it is read as its own class, as for a `Decimal` in `Any`."""
 _INDEX = re.compile(r"\[\d+\]")
 """Matches a list index in a path. Warnings omit indexes, so that all items of a list share one."""
@@ -75,9 +81,9 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
     limit_name = "VALUE_BYTES" if role in ("message", "answer", "reply") else "PAYLOAD_BYTES"
     classes = classes_in(value)
     if any(map(is_lazy, classes)):
-        value = _without_iterators(value, what, Allowance(what, limit_name))
+        value = _without_iterators(value, what, IteratorBudget(what, limit_name))
         classes = classes_in(value)
-    is_plain = classes <= PLAIN
+    is_plain = classes <= JSON_CLASSES
     needs_notes = not is_plain and role not in ("shown", "reply")
     writable = with_plain_times(value, classes, what)
     data, ordered = _write(writable, classes, what, role, needs_notes=needs_notes)
@@ -91,7 +97,7 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
     text = data.decode() + metadata
     # A reply needs no mark for its secrets, because viewers never see it.
     needs_mark = role != "reply" and not is_plain and any(map(schema_with_secrets, classes))
-    return marked(text, value) if needs_mark else text
+    return with_secrets_marked(text, value) if needs_mark else text
 
 
 def _write(value: Any, classes: set[type], what: str, role: Role, *, needs_notes: bool) -> tuple[bytes, Any]:
@@ -103,11 +109,11 @@ def _write(value: Any, classes: set[type], what: str, role: Role, *, needs_notes
         raise InvalidValueError(what, (problem,))
     try:
         ordered = with_sorted_sets(value) if classes & SETS else value
-        needs_conversion = needs_notes or any(map(_has_ignored_serializers, classes - PLAIN))
-        data = _data(ordered, by_name=role == "message") if needs_conversion else ordered
-        return to_json(data, fallback=to_data), ordered
+        needs_conversion = needs_notes or any(map(_has_ignored_serializers, classes - JSON_CLASSES))
+        data = _to_writable_data(ordered, by_name=role == "message") if needs_conversion else ordered
+        return to_json(data, fallback=to_json_data), ordered
     except WRITE_ERRORS as error:
-        raise unwritable(what, value, error) from None
+        raise explain_write_error(what, value, error) from None
 
 
 def _checked_notes(value: Any, writable: Any, classes: set[type], what: str, role: Role) -> Notes:
@@ -118,20 +124,21 @@ def _checked_notes(value: Any, writable: Any, classes: set[type], what: str, rol
     reasons = {reason for compiled in filter(None, map(_record_type, classes)) for reason in compiled.needs_exact}
     # Only a message is written by name, so only there can a name be mistaken for an alias.
     is_exact = bool(reasons) if role == "message" else "init" in reasons
-    own_notes: _Own = {}
-    warn_of_losses(what, list(_losses(value, writable, role, is_exact, own_notes)))
-    notes = _notes(writable, own_notes)
+    own_notes: _OwnNotes = {}
+    warn_of_losses(what, list(_find_losses(value, writable, role, is_exact, own_notes)))
+    notes = _notes_for_any_receiver(writable, own_notes)
     return notes | {"exact": True} if is_exact else notes
 
 
 def _provenance(value: Any, classes: set[type]) -> Provenance:
     """Return the note on a sender's classes. It includes their bases, since the receiver may declare only a base."""
     bases_by_class = {
-        name_of(cls): [name_of(base) for base in cls.__mro__[1:] if declared_fields(base)] for cls in classes
+        short_class_name(cls): [short_class_name(base) for base in cls.__mro__[1:] if declared_fields(base)]
+        for cls in classes
     }
     bases_by_class = {name: bases_by_class[name] for name in sorted(bases_by_class) if bases_by_class[name]}
     return Provenance(
-        layout_of(value), bases_by_class=bases_by_class, count_by_class=dict(sorted(census(value).items()))
+        layout_of(value), bases_by_class=bases_by_class, count_by_class=dict(sorted(count_classes(value).items()))
     )
 
 
@@ -152,7 +159,7 @@ def _class_notes(value: Any, data: Any) -> Notes:
     notes, kind = class_note(type(value), type(data)), kind_of(value)
     if not isinstance(data, dict | list):
         # The serializer of an enclosing record may have used its own format, which the note could not parse.
-        return notes | details_of(value) if notes and to_json(value).strip(b'"').decode() == data else {}
+        return notes | detail_notes(value) if notes and to_json(value).strip(b'"').decode() == data else {}
     parts, inner_notes = dict(parts_of(in_order(value) if type(value) in SETS else value)), dict[str, Any]()
     if kind == "record" and isinstance(data, dict):
         fields = getattr(value, "__pydantic_fields__", {})
@@ -166,7 +173,7 @@ def _class_notes(value: Any, data: Any) -> Notes:
     return notes | {name: inner for name, inner in inner_notes.items() if any(inner)}
 
 
-def _without_iterators(value: Any, what: str, budget: Allowance) -> Any:
+def _without_iterators(value: Any, what: str, budget: IteratorBudget) -> Any:
     """Return a value with its iterators and ranges read into lists, within a budget. Other iterables are left."""
 
     def read(iterable: Iterable[Any], path: str) -> Any:
@@ -188,7 +195,7 @@ def _has_ignored_serializers(cls: type) -> bool:
     return is_dataclass(cls) and not hasattr(cls, "__pydantic_serializer__") and may_encrypt(cls)
 
 
-def _data(value: Any, by_name: bool, is_in_record: bool = False) -> Any:
+def _to_writable_data(value: Any, by_name: bool, is_in_record: bool = False) -> Any:
     """Return the data to pass to `to_json` for a value.
 
     Args:
@@ -198,9 +205,9 @@ def _data(value: Any, by_name: bool, is_in_record: bool = False) -> Any:
     """
     kind = kind_of(value)
     if kind in ("sequence", "set"):
-        return [_data(part, by_name, is_in_record) for part in value]
+        return [_to_writable_data(part, by_name, is_in_record) for part in value]
     if kind == "mapping":
-        return {key: _data(part, by_name, is_in_record) for key, part in parts_of(value)}
+        return {key: _to_writable_data(part, by_name, is_in_record) for key, part in parts_of(value)}
     if kind == "record":
         return _record_data(value, by_name)
     return binary.to_text(value) if isinstance(value, bytes) and not is_in_record else value
@@ -213,15 +220,15 @@ def _record_data(record: Any, by_name: bool) -> Any:
     # The class could not read the plain values of its fields, so its own serializer has to write them.
     if compiled is not None and compiled.has_own_json:
         write = compiled.serializer.to_python
-        return write(record, mode="json", by_alias=not by_name, fallback=to_data, warnings=False)
+        return write(record, mode="json", by_alias=not by_name, fallback=to_json_data, warnings=False)
     if not by_name and not _has_ignored_serializers(cls):
         return record
-    fields = {name: _data(part, by_name, is_in_record=True) for name, part in parts_of(record)}
+    fields = {name: _to_writable_data(part, by_name, is_in_record=True) for name, part in parts_of(record)}
     data = fields["root"] if isinstance(record, RootModel) else fields
     return with_encrypted_fields(record, data) if may_encrypt(cls) else data
 
 
-def _losses(value: Any, writable: Any, role: Role, is_exact: bool, own_notes: _Own) -> Iterator[Loss]:
+def _find_losses(value: Any, writable: Any, role: Role, is_exact: bool, own_notes: _OwnNotes) -> Iterator[Loss]:
     """Yield what differs when each outermost record, array, time and numpy scalar is read back as its own class.
 
     Notes that are found on the way are added to `own_notes`.
@@ -239,11 +246,11 @@ def _losses(value: Any, writable: Any, role: Role, is_exact: bool, own_notes: _O
             yield Loss(problem.path, f"{cls.__name__}{_INDEX.sub('[]', problem.path[1:])}: {problem.message}")
     if round_trip is None or is_generic:
         for (key, part), (_, writable_part) in zip(parts_of(value), parts_of(writable), strict=True):
-            yield from () if type(key) in SCALARS else _losses(key, key, role, is_exact, own_notes)
-            yield from () if type(part) in SCALARS else _losses(part, writable_part, role, is_exact, own_notes)
+            yield from () if type(key) in SCALARS else _find_losses(key, key, role, is_exact, own_notes)
+            yield from () if type(part) in SCALARS else _find_losses(part, writable_part, role, is_exact, own_notes)
 
 
-def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool, own_notes: _Own) -> RoundTrip | None:
+def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool, own_notes: _OwnNotes) -> RoundTrip | None:
     """Read a value back as its own class, and return the comparison.
 
     Return None if the value needs no check, or if its class rejects the JSON. A receiver that declares the class then
@@ -259,14 +266,14 @@ def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool, own_notes
     try:
         compiled = compiled_type(cls)
         loaded, may_swap = _read_back(compiled, writable, role, is_exact)
-        loaded = restore(loaded, _notes(writable, own_notes))
+        loaded = restore(loaded, _notes_for_any_receiver(writable, own_notes))
         if role in ("edit", "editable") and not classes_in(value).isdisjoint((File, Link)):
             loaded = replace_parts(loaded, lambda cls: cls is dict, _as_document, role)
-        round_trip = RoundTrip(compiled.excluded)
+        round_trip = RoundTrip(compiled.excluded_fields)
         round_trip.compare_restored(value, loaded)
         may_have_own_notes = role in ("message", "answer") and kind_of(value) == "record"
         if may_have_own_notes and (round_trip.problems or round_trip.losses):
-            round_trip = RoundTrip(compiled.excluded)
+            round_trip = RoundTrip(compiled.excluded_fields)
             own_notes[id(writable)] = round_trip.compare(value, loaded) or own_notes.get(id(writable), {})
     # The user's validators may raise anything.
     except Exception:  # noqa: BLE001
@@ -290,11 +297,11 @@ def _class_of_receiver(value: Any) -> type | None:
 
 def _read_back(compiled: CompiledType, value: Any, role: Role, is_exact: bool) -> tuple[Any, bool]:
     """Return what a type reads from a value's JSON, and whether a serializer may have swapped a union's classes."""
-    data = to_json(_data(value, by_name=role == "message"), fallback=to_data)
-    if not compiled.members.rivals:
-        return (compiled.exact if is_exact else compiled.usual).validate_json(data), False
+    data = to_json(_to_writable_data(value, by_name=role == "message"), fallback=to_json_data)
+    if not compiled.declared_classes.competing_classes:
+        return (compiled.exact_validator if is_exact else compiled.usual_validator).validate_json(data), False
     provenance = Provenance(layout_of(value))
-    loaded, is_tagged = compiled.read(data, provenance, is_exact=is_exact)
+    loaded, is_tagged = compiled.read_with_provenance(data, provenance, is_exact=is_exact)
     return loaded, is_tagged and compiled.has_serializers and compiled.is_rearranged(value, data, provenance)
 
 
@@ -303,11 +310,11 @@ def _as_document(part: dict[str, Any], path: str) -> Any:
     return File.validate(part) if attachment_of(part) else link_of(part) or part
 
 
-def _notes(value: Any, own_notes: _Own) -> Notes:
+def _notes_for_any_receiver(value: Any, own_notes: _OwnNotes) -> Notes:
     """Return the notes that are valid for any receiver. None of them overrides a class that the receiver declares."""
     if kind_of(value) == "array":
         return {"array": True}
-    notes: Notes = {"binary": True} if isinstance(value, bytes) and not is_utf8(value) else details_of(value)
+    notes: Notes = {"binary": True} if isinstance(value, bytes) and not is_utf8(value) else detail_notes(value)
     if scalars.name_of(type(value)) == "Timestamp" and value.nanosecond:
         return notes | scalars.notes_on(value)
     if isinstance(value, BaseModel) and value.model_fields_set != fields_of(value).keys():
@@ -318,26 +325,26 @@ def _notes(value: Any, own_notes: _Own) -> Notes:
     return notes | _notes_on_parts(value, parts, own_notes) | _notes_on_keys(value, parts, own_notes)
 
 
-def _notes_on_parts(value: Any, parts: dict[Any, Any], own_notes: _Own) -> Notes:
+def _notes_on_parts(value: Any, parts: dict[Any, Any], own_notes: _OwnNotes) -> Notes:
     """Return the notes on a value's parts: by label in a set, by name if all keys are strings, else by position."""
     notes_by_key = {}
     for key, part in parts.items():
         if type(part) in SCALARS:
             continue
-        if inner := _notes(part, own_notes):
+        if inner := _notes_for_any_receiver(part, own_notes):
             notes_by_key[key] = inner
     if not notes_by_key:
         return {}
     if kind_of(value) == "set":
-        return {"members": {label_of(parts[key]): inner for key, inner in notes_by_key.items()}}
+        return {"members": {set_member_key(parts[key]): inner for key, inner in notes_by_key.items()}}
     if all(type(key) is str for key in parts):
         return {"fields": notes_by_key}
     return {"items": [notes_by_key.get(key, 0) for key in parts]}
 
 
-def _notes_on_keys(value: Any, keys: Collection[Any], own_notes: _Own) -> Notes:
+def _notes_on_keys(value: Any, keys: Collection[Any], own_notes: _OwnNotes) -> Notes:
     """Return the notes on the keys of a mapping whose keys are not all strings, such as datetimes with zones."""
     if kind_of(value) != "mapping" or all(type(key) is str for key in keys):
         return {}
-    key_notes = [_notes(key, own_notes) or 0 for key in keys]
+    key_notes = [_notes_for_any_receiver(key, own_notes) or 0 for key in keys]
     return {"keys": key_notes} if any(key_notes) else {}

@@ -25,10 +25,10 @@ from typing import Any, TypeAlias
 from zlib import crc32
 
 from osprotocol._values.identity.content import canonical
-from osprotocol._values.inspection.kinds import attributes_of, base_of, kind_of, library_of, set_attribute
+from osprotocol._values.inspection.kinds import attributes_of, container_base_of, kind_of, library_of, set_attribute
 from osprotocol._values.state.readings import items_of
 from osprotocol._values.state.snapshots import ABSENT, Difference, Node, Snapshot
-from osprotocol._values.tagged.data import TYPE, UnstorableError
+from osprotocol._values.tagged.data import TYPE_KEY, UnstorableError
 from osprotocol._values.tagged.exceptions import ExceptionReader
 from osprotocol._values.tagged.objects import ObjectWriter, dump_tagged, load_tagged
 
@@ -45,7 +45,7 @@ _AT = "at"
 def path_of(node: Node) -> list[Any]:
     """Return the path of a node as JSON data, such as ``["deps", ".orders", [0]]`` for ``deps.orders[0]``."""
     return [
-        ancestor.step if isinstance(ancestor.step, str) else [dump_tagged(ancestor.step[0])]
+        ancestor.segment if isinstance(ancestor.segment, str) else [dump_tagged(ancestor.segment[0])]
         for ancestor in node.lineage
     ]
 
@@ -55,16 +55,16 @@ class PatchWriter(ObjectWriter):
 
     def __init__(self, snapshot: Snapshot) -> None:
         super().__init__()
-        self._known = snapshot
+        self._snapshot = snapshot
 
-    def _compound(self, value: Any) -> Any:
+    def _write_by_kind(self, value: Any) -> Any:
         # Python may use one object for equal constants, so the identity of a tuple or frozenset means nothing.
         may_be_constant = isinstance(value, tuple | frozenset)
-        if may_be_constant or value not in self._known:
-            return super()._compound(value)
-        return {TYPE: _AT, "value": path_of(self._known.node_of(value))}
+        if may_be_constant or value not in self._snapshot:
+            return super()._write_by_kind(value)
+        return {TYPE_KEY: _AT, "value": path_of(self._snapshot.node_of(value))}
 
-    def whole(self, value: Any) -> Any:
+    def write_atomically(self, value: Any) -> Any:
         """Write a value as `write` does, but leave the writer unchanged if that fails.
 
         The writer numbers objects so that later values can refer to them. The reader never sees the objects of a failed
@@ -91,18 +91,28 @@ class PatchWriter(ObjectWriter):
         """Return the change for one difference, without its path."""
         holder, before, after = difference.node.holder, difference.before, difference.after
         if isinstance(after, dict):
-            return self._of_keys(difference, on_loss)
+            return self._dict_change(difference, on_loss)
         if isinstance(after, list):
             start, end, new_end = difference.span
-            items = self.whole(after[start:new_end])
-            return {"from": start, "to": end, "length": len(before), "items": items, "was": _was(before[start:end])}
+            items = self.write_atomically(after[start:new_end])
+            return {
+                "from": start,
+                "to": end,
+                "length": len(before),
+                "items": items,
+                "was": _replaced_checksum(before[start:end]),
+            }
         if isinstance(after, set):
             return {"add": dump_tagged(list(after - before)), "discard": dump_tagged(list(before - after))}
         if isinstance(holder, StringIO | BytesIO) and not holder.closed:
-            return {"content": dump_tagged(holder.getvalue()), "position": holder.tell(), "was": _was([before])}
-        return {"content": dump_tagged(holder), "was": _was([before])}
+            return {
+                "content": dump_tagged(holder.getvalue()),
+                "position": holder.tell(),
+                "was": _replaced_checksum([before]),
+            }
+        return {"content": dump_tagged(holder), "was": _replaced_checksum([before])}
 
-    def _of_keys(self, difference: Difference, on_loss: OnLoss) -> Change:
+    def _dict_change(self, difference: Difference, on_loss: OnLoss) -> Change:
         """Return the change for a dict or for attributes. A value that cannot be stored loses only its own key."""
         before, after, keys = difference.before, difference.after, difference.keys
         deleted = [key for key in keys if key not in after]
@@ -112,26 +122,26 @@ class PatchWriter(ObjectWriter):
             change["order"] = dump_tagged(list(after))
         values = {key: after[key] for key in keys if key in after}
         try:
-            written = self.whole(dict(values))
+            written = self.write_atomically(dict(values))
         except UnstorableError:
             for key in list(values):
                 if error := self._error_in({key: values[key]}):
                     on_loss(difference, key, error)
                     del values[key]
-            written = self.whole(dict(values))
-        checksum = _was([before.get(key, ABSENT) for key in (*values, *deleted)])
+            written = self.write_atomically(dict(values))
+        checksum = _replaced_checksum([before.get(key, ABSENT) for key in (*values, *deleted)])
         return {"set" if difference.part == "items" else "attributes": written, **change, "was": checksum}
 
     def _error_in(self, value: Any) -> UnstorableError | None:
         """Return the error that writing a value would raise, or None. A separate writer keeps this one unchanged."""
         try:
-            PatchWriter(self._known).write(value)
+            PatchWriter(self._snapshot).write(value)
         except UnstorableError as error:
             return error
         return None
 
 
-def _was(values: list[Any]) -> int:
+def _replaced_checksum(values: list[Any]) -> int:
     """Return a checksum of the values that a change replaces.
 
     Immutable values count by their content, and all others only by the name of their class.
@@ -157,7 +167,7 @@ class PatchReader(ExceptionReader):
         for segment in path[1:]:
             if isinstance(segment, str):
                 current = attributes_of(current)[segment[1:]]
-            elif (base := base_of(type(current))) is None or (
+            elif (base := container_base_of(type(current))) is None or (
                 isinstance(current, dict) and load_tagged(segment[0]) not in current
             ):
                 raise KeyError(segment[0])
@@ -165,8 +175,8 @@ class PatchReader(ExceptionReader):
                 current = base.__getitem__(current, load_tagged(segment[0]))
         return current
 
-    def _tagged(self, name: str, data: dict[str, Any]) -> Any:
-        return self.find(data["value"]) if name == _AT else super()._tagged(name, data)
+    def _read_tagged(self, name: str, data: dict[str, Any]) -> Any:
+        return self.find(data["value"]) if name == _AT else super()._read_tagged(name, data)
 
     def apply(self, changes: list[Change], is_shared: Callable[[Any], bool]) -> list[list[Any]]:
         """Apply changes, and return the paths at which they overwrote an unexpected value.
@@ -185,7 +195,7 @@ class PatchReader(ExceptionReader):
         # All paths refer to the data before the first change, so every change is prepared before any is applied.
         for change in changes:
             holder = self.find(change[_AT])
-            action, is_as_before = self._action(holder, change)
+            action, is_as_before = self._prepare(holder, change)
             if is_as_before or not is_shared(holder):
                 actions.append(action)
                 # A change that begins at the end of a list only appends, and so overwrites nothing.
@@ -194,7 +204,7 @@ class PatchReader(ExceptionReader):
             action()
         return overwritten
 
-    def _action(self, holder: Any, change: Change) -> tuple[Callable[[], None], bool]:
+    def _prepare(self, holder: Any, change: Change) -> tuple[Callable[[], None], bool]:
         """Return a function that applies a change, and whether the holder still has what the change replaced."""
         current: Any = attributes_of(holder) if "attributes" in change else items_of(holder)
         if "attributes" in change or "set" in change:
@@ -202,19 +212,24 @@ class PatchReader(ExceptionReader):
                 self.read(change.get("set", change.get("attributes"))),
                 load_tagged(change.get("delete", [])),
             )
-            is_as_before = _was([current.get(key, ABSENT) for key in (*values, *deleted)]) == change["was"]
+            is_as_before = (
+                _replaced_checksum([current.get(key, ABSENT) for key in (*values, *deleted)]) == change["was"]
+            )
             values |= dict.fromkeys(deleted, ABSENT)
             if "attributes" in change:
                 return partial(put_attributes, holder, values), is_as_before
             return partial(put_items, holder, values, load_tagged(change.get("order", []))), is_as_before
         if "items" in change:
             is_as_before = (
-                len(current) == change["length"] and _was(current[change["from"] : change["to"]]) == change["was"]
+                len(current) == change["length"]
+                and _replaced_checksum(current[change["from"] : change["to"]]) == change["was"]
             )
             return partial(_splice, holder, change, self.read(change["items"])), is_as_before
         if "add" in change:
             return partial(put_members, holder, load_tagged(change["add"]), load_tagged(change["discard"])), True
-        return partial(_refill, holder, load_tagged(change["content"]), change), _was([current]) == change["was"]
+        return partial(_replace_content, holder, load_tagged(change["content"]), change), _replaced_checksum(
+            [current]
+        ) == change["was"]
 
 
 def put_attributes(holder: Any, values: dict[str, Any]) -> None:
@@ -233,7 +248,7 @@ def put_items(holder: Any, values: dict[Any, Any], order: list[Any]) -> None:
 
     The keys in `order` are then moved to the end, in that order.
     """
-    base = base_of(type(holder))
+    base = container_base_of(type(holder))
     for key, value in values.items():
         if value is not ABSENT:
             base.__setitem__(holder, key, value)
@@ -254,7 +269,7 @@ def put_members(holder: set[Any], added: list[Any], removed: list[Any]) -> None:
 
 def put_list(holder: Any, items: list[Any]) -> None:
     """Replace all items of a list or deque, bypassing a subclass's methods."""
-    base = base_of(type(holder))
+    base = container_base_of(type(holder))
     base.clear(holder)
     base.extend(holder, items)
 
@@ -275,7 +290,7 @@ def _splice(holder: Any, change: Change, items: list[Any]) -> None:
     put_list(holder, [*current[: change["from"]], *items, *current[change["to"] : length], *appended])
 
 
-def _refill(holder: Any, content: Any, change: Change) -> None:
+def _replace_content(holder: Any, content: Any, change: Change) -> None:
     """Replace the content of a stream, a bytearray, an array or a frame in place."""
     if "position" in change:
         holder.seek(0)

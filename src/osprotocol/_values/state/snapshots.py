@@ -1,10 +1,10 @@
 """Takes snapshots of everything that can be reached from an object, and finds what has changed between two of them.
 
 The runtime takes a snapshot before and after a step to learn what the step has changed in place. A snapshot is not a
-deep copy. It has one shallow copy (`Reading`) of each container or object, which is called the copy's *holder*. Holders
-are matched by identity, so a difference names the very object that has changed.
+deep copy. It has one shallow copy (`ShallowCopy`) of each container or object, which is called the copy's *holder*.
+Holders are matched by identity, so a difference names the very object that has changed.
 
-Snapshots are taken often, so `Snapshot.retaken` reuses the copies of unchanged holders. It can do that for *plain*
+Snapshots are taken often, so `Snapshot.retake` reuses the copies of unchanged holders. It can do that for *plain*
 copies: those of built-in containers, models and dataclasses that hold only data. They are grouped in *sections*, each
 of which is checked at once.
 """
@@ -19,15 +19,15 @@ from itertools import filterfalse, islice
 from operator import is_
 from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
-from osprotocol._values.inspection.columns import address
+from osprotocol._values.inspection.columns import object_id
 from osprotocol._values.inspection.kinds import SCALARS, kind_of
-from osprotocol._values.state.readings import Batch, Reading, public_in, read
+from osprotocol._values.state.readings import ChangeDetector, ShallowCopy, copy_shallowly, public_attributes
 
 ABSENT: Final = object()
 """Stands for the value of a key or attribute that does not exist."""
 Extent: TypeAlias = Literal["all", "public", "none"]
 """Which attributes of an object are tracked: all of them, the public ones, or none."""
-_SECTION_READINGS: Final = 128
+_COPIES_PER_SECTION: Final = 128
 """The number of copies in a section. One change makes the next snapshot copy its whole section again."""
 
 
@@ -37,13 +37,13 @@ class Node(NamedTuple):
     Attributes:
         holder: the live container or object.
         parent: the node in which the holder was found; None for the root.
-        step: how to get from the parent to the holder: the string ``".name"`` for an attribute, or the one-item list
+        segment: how to get from the parent to the holder: the string ``".name"`` for an attribute, or the one-item list
             ``[key]`` for an item. For the root, its name.
     """
 
     holder: Any
     parent: Node | None
-    step: Any
+    segment: Any
 
     @property
     def lineage(self) -> list[Node]:
@@ -57,7 +57,7 @@ class Node(NamedTuple):
     @property
     def name(self) -> str:
         """The path as code would write it, such as ``deps.orders[0]``."""
-        return "".join(node.step if isinstance(node.step, str) else repr(node.step) for node in self.lineage)
+        return "".join(node.segment if isinstance(node.segment, str) else repr(node.segment) for node in self.lineage)
 
 
 class Difference(NamedTuple):
@@ -107,9 +107,9 @@ def is_same(first: Any, second: Any) -> bool:
 class _Section:
     """A group of plain copies, by the address of their holders, with one check of whether all are unchanged."""
 
-    def __init__(self, copies: dict[int, Reading]) -> None:
-        self.readings = copies
-        self.batch = Batch(copies.values())
+    def __init__(self, copies: dict[int, ShallowCopy]) -> None:
+        self.copies = copies
+        self.detector = ChangeDetector(copies.values())
         self.size = sum(copy.size for copy in copies.values())
 
 
@@ -121,19 +121,19 @@ class Snapshot:
         root: the value.
         extent_of: returns which attributes of an object are tracked. All attributes of the root are.
         skips: returns whether to leave out a part, together with everything inside it.
-        unchanged_sections: for `retaken`, the sections of an earlier snapshot whose copies can be reused.
-        covered_parts: for `retaken`, the parts of the earlier root, if those sections have exactly what can be reached
+        unchanged_sections: for `retake`, the sections of an earlier snapshot whose copies can be reused.
+        covered_parts: for `retake`, the parts of the earlier root, if those sections have exactly what can be reached
             from them.
 
     Attributes:
-        readings: the copies by the address of their holders. That of the root comes first.
-        partly_read: the copies that leave out private attributes.
+        copies: the copies by the address of their holders. That of the root comes first.
+        public_only_copies: the copies that leave out private attributes.
         size: a rough count of the parts, as a measure of the work that a snapshot takes.
-        _nodes: the nodes that `node_of` has found so far, by the address of their holders.
+        _node_by_address: the nodes that `node_of` has found so far, by the address of their holders.
         _unexpanded: the queue of `node_of`'s breadth-first search, which resumes on each call.
-        _inherited: the sections of the earlier snapshot that are still valid.
-        _holds_itself: whether a part refers back to the root.
-        _top: the copy of the root; None if the root is not tracked, such as a number.
+        _inherited_sections: the sections of the earlier snapshot that are still valid.
+        _has_cycle_to_root: whether a part refers back to the root.
+        _root_copy: the copy of the root; None if the root is not tracked, such as a number.
     """
 
     def __init__(
@@ -145,66 +145,72 @@ class Snapshot:
         unchanged_sections: Sequence[_Section] = (),
         covered_parts: tuple[Any, ...] = (),
     ) -> None:
-        self._root = Node(root, None, name)
-        self._nodes = {address(root): self._root}
-        self._unexpanded = deque([self._root])
-        self.readings: dict[int, Reading] = {}
-        self.partly_read: list[Reading] = []
+        self._root_node = Node(root, None, name)
+        self._node_by_address = {object_id(root): self._root_node}
+        self._unexpanded = deque([self._root_node])
+        self.copies: dict[int, ShallowCopy] = {}
+        self.public_only_copies: list[ShallowCopy] = []
         self.size = 0
-        self._inherited = unchanged_sections
-        self._holds_itself = False
-        self._top = _read(lambda _: "all", skips, root)
-        if self._top is not None:
-            self._read_parts(self._top, covered_parts, partial(_read, extent_of, skips))
+        self._inherited_sections = unchanged_sections
+        self._has_cycle_to_root = False
+        self._root_copy = _copy_if_tracked(lambda _: "all", skips, root)
+        if self._root_copy is not None:
+            self._copy_parts(self._root_copy, covered_parts, partial(_copy_if_tracked, extent_of, skips))
 
-    def _read_parts(
-        self, root_copy: Reading, covered_parts: tuple[Any, ...], copy_part: Callable[[Any], Reading | None]
+    def _copy_parts(
+        self, root_copy: ShallowCopy, covered_parts: tuple[Any, ...], copy_part: Callable[[Any], ShallowCopy | None]
     ) -> None:
         """Add the root's copy, and then breadth-first a copy of everything in it, reusing the inherited copies."""
-        copies, inherited_copies, root_address = self.readings, _readings_in(self._inherited), address(root_copy.holder)
+        copies, inherited_copies, root_address = (
+            self.copies,
+            _copies_in(self._inherited_sections),
+            object_id(root_copy.holder),
+        )
         self._add(root_address, root_copy)
         # If the root begins with the same parts as before, everything inherited is still reachable. It is then adopted
         # without a traversal, and only the new parts are visited.
         has_only_grown = (
             bool(covered_parts)
             and root_address not in inherited_copies
-            and _is_equal([*covered_parts], [*root_copy.parts[: len(covered_parts)]])
+            and _has_same_parts([*covered_parts], [*root_copy.parts[: len(covered_parts)]])
         )
         if has_only_grown:
             copies |= inherited_copies
-            self.size += sum(section.size for section in self._inherited)
+            self.size += sum(section.size for section in self._inherited_sections)
         pending = deque(root_copy.parts[len(covered_parts) :] if has_only_grown else root_copy.parts)
         while pending:
-            part_address = address(part := pending.popleft())
+            part_address = object_id(part := pending.popleft())
             if part_address in copies:
-                self._holds_itself |= part_address == root_address
+                self._has_cycle_to_root |= part_address == root_address
             elif copy := inherited_copies.get(part_address) or copy_part(part):
                 self._add(part_address, copy)
                 pending += copy.parts
         # A section can be passed on to the next snapshot only if all its holders are still parts of this one.
         if not has_only_grown:
             reachable = copies.keys() - {root_address}
-            self._inherited = [section for section in self._inherited if section.readings.keys() <= reachable]
+            self._inherited_sections = [
+                section for section in self._inherited_sections if section.copies.keys() <= reachable
+            ]
 
-    def _add(self, holder_address: int, copy: Reading) -> None:
-        self.readings[holder_address] = copy
+    def _add(self, holder_address: int, copy: ShallowCopy) -> None:
+        self.copies[holder_address] = copy
         self.size += copy.size
-        if copy.is_public:
-            self.partly_read.append(copy)
+        if copy.is_public_only:
+            self.public_only_copies.append(copy)
 
-    def retaken(self, root: Any, extent_of: Callable[[Any], Extent]) -> Snapshot:
+    def retake(self, root: Any, extent_of: Callable[[Any], Extent]) -> Snapshot:
         """Return a new snapshot of `root`, reusing this snapshot's copies of the holders that have not changed.
 
         The root may be another object with mostly the same parts, such as a conversation with one more message. If
         nothing has changed, the result may be this snapshot itself. The filter `skips` is not passed on.
         """
-        root_copy, name = self._top, self._root.step
-        unchanged = [section for section in self._sections if section.batch.is_unchanged()]
+        root_copy, name = self._root_copy, self._root_node.segment
+        unchanged = [section for section in self._sections if section.detector.is_unchanged()]
         # This holds if every copy except the root's is in an unchanged section.
-        are_parts_unchanged = sum(len(section.readings) for section in unchanged) == len(self.readings) - 1
-        if root_copy is None or not (root_copy.is_plain and are_parts_unchanged) or self._holds_itself:
+        are_parts_unchanged = sum(len(section.copies) for section in unchanged) == len(self.copies) - 1
+        if root_copy is None or not (root_copy.is_plain and are_parts_unchanged) or self._has_cycle_to_root:
             return Snapshot(name, root, extent_of, unchanged_sections=unchanged)
-        if root is root_copy.holder and Batch([root_copy]).is_unchanged():
+        if root is root_copy.holder and ChangeDetector([root_copy]).is_unchanged():
             return self
         return Snapshot(name, root, extent_of, unchanged_sections=unchanged, covered_parts=root_copy.parts)
 
@@ -212,31 +218,31 @@ class Snapshot:
     def _sections(self) -> list[_Section]:
         """The plain copies, grouped into sections. The root is left out, because it is the most likely to change."""
         # Keep the full sections and regroup the rest, so that small sections do not accumulate.
-        sections = [section for section in self._inherited if len(section.readings) == _SECTION_READINGS]
-        ungrouped = filterfalse(_readings_in(sections).__contains__, islice(self.readings, 1, None))
-        plain_addresses = (holder_address for holder_address in ungrouped if self.readings[holder_address].is_plain)
+        sections = [section for section in self._inherited_sections if len(section.copies) == _COPIES_PER_SECTION]
+        ungrouped = filterfalse(_copies_in(sections).__contains__, islice(self.copies, 1, None))
+        plain_addresses = (holder_address for holder_address in ungrouped if self.copies[holder_address].is_plain)
         while copies := {
-            holder_address: self.readings[holder_address]
-            for holder_address in islice(plain_addresses, _SECTION_READINGS)
+            holder_address: self.copies[holder_address]
+            for holder_address in islice(plain_addresses, _COPIES_PER_SECTION)
         }:
             sections.append(_Section(copies))
         return sections
 
     def __contains__(self, value: Any) -> bool:
-        return address(value) in self.readings
+        return object_id(value) in self.copies
 
     def node_of(self, holder: Any) -> Node:
         """Return the node with the shortest path to a holder, which must be in this snapshot.
 
         Only changed holders need a path, so paths are searched for on demand.
         """
-        while address(holder) not in self._nodes:
+        while object_id(holder) not in self._node_by_address:
             parent = self._unexpanded.popleft()
-            for segment, part in _steps_in(self.readings[address(parent.holder)]):
-                if part in self and address(part) not in self._nodes:
-                    self._nodes[address(part)] = node = Node(part, parent, segment)
+            for segment, part in _segments_in(self.copies[object_id(parent.holder)]):
+                if part in self and object_id(part) not in self._node_by_address:
+                    self._node_by_address[object_id(part)] = node = Node(part, parent, segment)
                     self._unexpanded.append(node)
-        return self._nodes[address(holder)]
+        return self._node_by_address[object_id(holder)]
 
     def differences(self, later: Snapshot) -> list[Difference]:
         """Return the changes from this snapshot to a later one, in the holders that both contain.
@@ -246,23 +252,25 @@ class Snapshot:
         if later is self:
             return []
         differences = []
-        for holder_address, old_copy in self.readings.items():
-            new_copy = later.readings.get(holder_address, old_copy)
+        for holder_address, old_copy in self.copies.items():
+            new_copy = later.copies.get(holder_address, old_copy)
             # The holder is gone, or its copy was reused because it is unchanged.
             if new_copy is old_copy:
                 continue
-            if not _is_equal(old_copy.items, new_copy.items):
+            if not _has_same_parts(old_copy.items, new_copy.items):
                 differences.append(Difference(self.node_of(old_copy.holder), "items", old_copy.items, new_copy.items))
             before, after = old_copy.attributes, new_copy.attributes
             # Only one of the copies has the private attributes, so those cannot be compared.
-            if old_copy.is_public != new_copy.is_public:
-                before, after = public_in(before), public_in(after)
-            if not _is_equal(before, after):
+            if old_copy.is_public_only != new_copy.is_public_only:
+                before, after = public_attributes(before), public_attributes(after)
+            if not _has_same_parts(before, after):
                 differences.append(Difference(self.node_of(old_copy.holder), "attributes", before, after))
         return differences
 
 
-def _read(extent_of: Callable[[Any], Extent], skips: Callable[[Any], bool] | None, value: Any) -> Reading | None:
+def _copy_if_tracked(
+    extent_of: Callable[[Any], Extent], skips: Callable[[Any], bool] | None, value: Any
+) -> ShallowCopy | None:
     """Return a shallow copy of a value, or None if the value is not tracked.
 
     Immutable values, callables and iterators other than in-memory streams never are.
@@ -273,19 +281,19 @@ def _read(extent_of: Callable[[Any], Extent], skips: Callable[[Any], bool] | Non
     if kind == "iterator" and not isinstance(value, StringIO | BytesIO):
         return None
     extent = extent_of(value) if kind in ("object", "record") else "all"
-    return None if extent == "none" else read(value, is_public=extent == "public")
+    return None if extent == "none" else copy_shallowly(value, is_public=extent == "public")
 
 
-def _readings_in(sections: Sequence[_Section]) -> dict[int, Reading]:
+def _copies_in(sections: Sequence[_Section]) -> dict[int, ShallowCopy]:
     """Return the copies in all sections, by the address of their holders."""
-    copies: dict[int, Reading] = {}
+    copies: dict[int, ShallowCopy] = {}
     for section in sections:
-        copies |= section.readings
+        copies |= section.copies
     return copies
 
 
-def _steps_in(copy: Reading) -> Iterator[tuple[Any, Any]]:
-    """Yield each part of a copy that is not a JSON scalar, as a pair of its `Node.step` and the part."""
+def _segments_in(copy: ShallowCopy) -> Iterator[tuple[Any, Any]]:
+    """Yield each part of a copy that is not a JSON scalar, as a pair of its `Node.segment` and the part."""
     if not copy.parts:
         return
     items = copy.items
@@ -295,13 +303,15 @@ def _steps_in(copy: Reading) -> Iterator[tuple[Any, Any]]:
     yield from ((f".{name}", part) for name, part in copy.attributes.items() if type(part) not in SCALARS)
 
 
-def _is_equal(before: Any, after: Any) -> bool:
+def _has_same_parts(before: Any, after: Any) -> bool:
     """Return whether two shallow copies have the same parts in the same order, as `is_same` compares them."""
     if not isinstance(before, dict | list):
         return bool(before == after)
     if len(before) != len(after):
         return False
     if isinstance(before, dict):
-        return _is_equal(list(before), list(after)) and _is_equal(list(before.values()), list(after.values()))
+        return _has_same_parts(list(before), list(after)) and _has_same_parts(
+            list(before.values()), list(after.values())
+        )
     # The first test is a faster way to the usual result.
     return all(map(is_, before, after)) or all(map(is_same, before, after))

@@ -64,26 +64,26 @@ def undo_of(difference: Difference, snapshot: Snapshot) -> Change | None:
     return {"at": path_of(node), **PatchWriter(snapshot).write(undo)}
 
 
-def action_of(undo: Change, root: Any) -> Callable[[], None]:
+def prepare_undo(undo: Change, root: Any) -> Callable[[], None]:
     """Resolve a stored undo, and return a function that applies it later.
 
     The data under `root` must be as it was when the undo was written, but may change before the function is called.
     """
     reader = PatchReader(root)
-    return partial(_undo, reader.find(undo["at"]), reader.read({key: undo[key] for key in undo if key != "at"}))
+    return partial(_apply_undo, reader.find(undo["at"]), reader.read({key: undo[key] for key in undo if key != "at"}))
 
 
-def _undo(holder: Any, undo: Change) -> None:
+def _apply_undo(holder: Any, undo: Change) -> None:
     """Apply a decoded undo to its holder."""
     if "attributes" in undo:
-        put_attributes(holder, _earlier(attributes_of(holder), undo["attributes"]))
+        put_attributes(holder, _reverted_values(attributes_of(holder), undo["attributes"]))
     elif "keys" in undo:
-        put_items(holder, _earlier(items_of(holder), undo["keys"]), [])
+        put_items(holder, _reverted_values(items_of(holder), undo["keys"]), [])
     elif "from" in undo:
         items = items_of(holder)
         # Other steps may have shifted the items, so remove the match that is nearest to the original index.
         for added in undo["added"]:
-            indexes = [index for index, item in enumerate(items) if _is(item, added)]
+            indexes = [index for index, item in enumerate(items) if _is_same_value(item, added)]
             if indexes:
                 del items[min(indexes, key=lambda index: abs(index - undo["from"]))]
         items[undo["from"] : undo["from"]] = undo["removed"]
@@ -92,13 +92,13 @@ def _undo(holder: Any, undo: Change) -> None:
         put_members(holder, undo["removed"], undo["added"])
 
 
-def _is(first: Any, second: Any) -> bool:
+def _is_same_value(first: Any, second: Any) -> bool:
     """Return whether two values are the same object, or equal immutable values of the same class."""
     is_value = kind_of(first) == "atom" or isinstance(first, tuple | frozenset)
     return first is second or (is_value and type(first) is type(second) and first == second)
 
 
-def _earlier(current: dict[Any, Any], sides_by_key: dict[Any, dict[str, Any]]) -> dict[Any, Any]:
+def _reverted_values(current: dict[Any, Any], sides_by_key: dict[Any, dict[str, Any]]) -> dict[Any, Any]:
     """Return the value that each changed key would have without the step's change. `ABSENT` means to delete the key.
 
     A key that still has the step's value gets its earlier one. If another step has changed it since, numbers are
@@ -109,7 +109,7 @@ def _earlier(current: dict[Any, Any], sides_by_key: dict[Any, dict[str, Any]]) -
     reverted = {}
     for key, sides in sides_by_key.items():
         value, before, after = current.get(key, ABSENT), sides.get("before", ABSENT), sides.get("after", ABSENT)
-        if _is(value, after):
+        if _is_same_value(value, after):
             reverted[key] = before
         elif all(type(operand) in _NUMBERS for operand in (value, after)) and (
             before is ABSENT or type(before) in _NUMBERS

@@ -12,8 +12,8 @@ other keys of a tagged object are:
     fields   the attributes; a model also has ``set`` (the fields that were set), ``extra`` and ``private``
 
 Shared and cyclic references survive. Mutable objects are numbered from 0 in the order in which they are written, and
-``{"$type": "same", "value": 3}`` refers to number 3. `Writer` and `Reader` must therefore number the same objects in
-the same order.
+``{"$type": "same", "value": 3}`` refers to number 3. `TaggedWriter` and `TaggedReader` must therefore number the same
+objects in the same order.
 
 Reading calls no constructor or validator of a container or record, and it never imports a module: only classes that are
 already loaded are found.
@@ -36,10 +36,10 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.packages import is_installed
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import (
-    LIVE,
+    LIVE_KINDS,
     SCALARS,
     attributes_of,
-    base_of,
+    container_base_of,
     kind_of,
     kind_of_class,
     set_attribute,
@@ -47,17 +47,17 @@ from osprotocol._values.inspection.kinds import (
 from osprotocol._values.json import decode, encode
 from osprotocol._values.problems import find_problem
 from osprotocol._values.serialization.codec import Codec
-from osprotocol._values.serialization.provenance import comparable
+from osprotocol._values.serialization.provenance import digest_form
 from osprotocol._values.tagged import http_messages
 from osprotocol.errors import OSProtocolError
 
-TYPE: Final = "$type"
+TYPE_KEY: Final = "$type"
 """The key of the tag that names a value's class."""
-_SAME = "same"
+_REFERENCE_TAG = "same"
 """The tag of a reference to an object that was written earlier."""
-_PLAIN = {"tuple": tuple, "set": set, "frozenset": frozenset, "dict": dict}
+_BUILTIN_CONTAINER_BY_TAG = {"tuple": tuple, "set": set, "frozenset": frozenset, "dict": dict}
 """The built-in containers that are tagged with a bare name, without a module."""
-STAND_IN = "__osp_stand_in__"
+STAND_IN_MARKER = "__osp_stand_in__"
 """The attribute that marks a class which only borrows another's name, for a log. Lookups by name skip such classes."""
 
 
@@ -69,25 +69,27 @@ class UnstorableError(Exception):
         self.part = part
 
 
-def name_of(cls: type) -> str:
+def stored_class_name(cls: type) -> str:
     """Return the name under which a class is stored: its module and its qualified name."""
     return f"{cls.__module__}.{cls.__qualname__}"
 
 
 def subclass_named(name: str, *bases: type) -> Any:
     """Return the class with a stored name among `bases` and their loaded subclasses; None if there is none."""
-    return next((cls for cls in _with_subclasses(bases) if name_of(cls) == name), None)
+    return next((cls for cls in _with_subclasses(bases) if stored_class_name(cls) == name), None)
 
 
 def _with_subclasses(bases: tuple[type, ...]) -> Iterator[type]:
-    """Yield some classes and all their loaded subclasses, breadth-first, except those marked with `STAND_IN`."""
+    """Yield some classes and all their loaded subclasses, breadth-first, except those marked with `STAND_IN_MARKER`."""
     pending, seen = list(bases), set[int]()
     for cls in pending:
         yield cls
         subclasses: list[type] = type.__subclasses__(cls)
         # Subclasses are listed in the order of their definition, so a class that was defined again is found first.
         unseen = [
-            subclass for subclass in reversed(subclasses) if id(subclass) not in seen and STAND_IN not in vars(subclass)
+            subclass
+            for subclass in reversed(subclasses)
+            if id(subclass) not in seen and STAND_IN_MARKER not in vars(subclass)
         ]
         seen.update(map(id, unseen))
         pending += unseen
@@ -105,13 +107,13 @@ def class_named(name: str) -> Any:
     if isinstance(module_attribute, type):
         return module_attribute
     # A nested or local class is not an attribute of its module, so search all loaded classes.
-    cls = subclass_named(name, object) or _in_other_role(name)
+    cls = subclass_named(name, object) or _find_script_or_imported_class(name)
     if cls is None:
         raise LookupError(f"the class {name} is not loaded")
     return cls
 
 
-def _in_other_role(name: str) -> type | None:
+def _find_script_or_imported_class(name: str) -> type | None:
     """Find a class whose file one process ran as a script and another imported; None if there is no clear match.
 
     The class is ``__main__.Order`` in the first process, and ``shop.Order`` in the second. An imported name matches the
@@ -127,10 +129,10 @@ def _in_other_role(name: str) -> type | None:
     return candidates[0] if len(candidates) == 1 else None
 
 
-class Writer:
+class TaggedWriter:
     """Writes values as tagged JSON data. Objects that the values of one writer share stay shared.
 
-    Subclasses override `_live` to store more kinds of objects.
+    Subclasses override `_write_live_object` to store more kinds of objects.
 
     Args:
         depth: how deeply the values are already nested in an enclosing value.
@@ -154,102 +156,106 @@ class Writer:
         """
         cls: type = type(value)
         if cls is float and not math.isfinite(value):
-            return {TYPE: "float", "value": repr(value)}
+            return {TYPE_KEY: "float", "value": repr(value)}
         if cls in SCALARS and find_problem(value) is None:
             return value
         if id(value) in self._written:
             number, _ = self._written[id(value)]
-            return {TYPE: _SAME, "value": number}
+            return {TYPE_KEY: _REFERENCE_TAG, "value": number}
         # One level of a value can take several levels of JSON: the tagged object, its list of items, and a pair.
         if self._depth > limits.JSON_DEPTH // 4:
             raise UnstorableError(value)
         self._depth += 1
         try:
-            return self._compound(value)
+            return self._write_by_kind(value)
         finally:
             self._depth -= 1
 
-    def _compound(self, value: Any) -> Any:
+    def _write_by_kind(self, value: Any) -> Any:
         """Write a value that is neither a JSON scalar nor a reference to an earlier object."""
         cls: type = type(value)
-        kind, base = kind_of_class(cls), base_of(cls)
-        if kind in LIVE:
-            return self._live(value)
+        kind, base = kind_of_class(cls), container_base_of(cls)
+        if kind in LIVE_KINDS:
+            return self._write_live_object(value)
         if kind == "atom":
-            return self._atom(value)
+            return self._write_atom(value)
         # The reader can create a tuple or a frozenset only after its items, so these get no number.
         if base not in (tuple, frozenset):
-            self._note(value)
+            self._remember(value)
         if cls is list:
             return [self.write(item) for item in value]
         # A dict is written as a JSON object only if its keys are valid strings and none of them looks like the tag.
-        if cls is dict and all(type(key) is str and key != TYPE and find_problem(key) is None for key in value):
+        if cls is dict and all(type(key) is str and key != TYPE_KEY and find_problem(key) is None for key in value):
             return {key: self.write(item) for key, item in value.items()}
         if cls is bytearray:
-            return {TYPE: "bytearray", "value": value.hex()}
-        if cls in _PLAIN.values():
-            return {TYPE: cls.__name__, "value": self._items(value, base)}
+            return {TYPE_KEY: "bytearray", "value": value.hex()}
+        if cls in _BUILTIN_CONTAINER_BY_TAG.values():
+            return {TYPE_KEY: cls.__name__, "value": self._write_items(value, base)}
         if base is not None:
-            return self._container(value, base)
+            return self._write_container(value, base)
         has_fields = kind == "record" or isinstance(value, UserDict | UserList | ChainMap)
-        return self._by_fields(value) if has_fields else by_codec(value, self.lost)
+        return self._write_fields(value) if has_fields else write_with_codec(value, self.lost)
 
-    def _note(self, value: Any) -> None:
+    def _remember(self, value: Any) -> None:
         """Give an object the next number, so that later occurrences are written as references to it."""
         self._written[id(value)] = len(self._written), value
 
-    def _live(self, value: Any) -> Any:
+    def _write_live_object(self, value: Any) -> Any:
         """Write an iterator, a callable or an instance of an unknown class. Only httpx objects can be stored here."""
-        message = http_messages.parts_of(value)
+        message = http_messages.dump_message(value)
         if message is None:
             raise UnstorableError(value)
-        return {TYPE: name_of(type(value)), "http": message}
+        return {TYPE_KEY: stored_class_name(type(value)), "http": message}
 
-    def _atom(self, value: Any) -> dict[str, Any]:
+    def _write_atom(self, value: Any) -> dict[str, Any]:
         """Write an immutable value without parts, such as a date, an enum member or an instance of a `str` subclass."""
         cls: type = type(value)
         base: Any = next((base for base in (str, int, float, bytes) if base in cls.__mro__[1:]), None)
         if base is None or isinstance(value, Enum) or cls.__module__.startswith("numpy"):
-            return by_codec(value, self.lost)
+            return write_with_codec(value, self.lost)
         # This returns the value as its base class, and bypasses overrides such as __str__.
         (plain,) = base.__getnewargs__(value)
-        return {TYPE: name_of(cls), "scalar": self.write(plain), "fields": self._named(attributes_of(value))}
+        return {
+            TYPE_KEY: stored_class_name(cls),
+            "scalar": self.write(plain),
+            "fields": self._write_values(attributes_of(value)),
+        }
 
-    def _items(self, value: Any, base: Any) -> list[Any]:
+    def _write_items(self, value: Any, base: Any) -> list[Any]:
         """Write a container's items, or a dict's pairs. Using the methods of `base` bypasses any overrides."""
         if isinstance(value, dict):
             return [[self.write(key), self.write(item)] for key, item in base.items(value)]
         return [self.write(item) for item in base.__iter__(value)]
 
-    def _container(self, value: Any, base: Any) -> dict[str, Any]:
+    def _write_container(self, value: Any, base: Any) -> dict[str, Any]:
         """Write a deque or a subclass of a built-in container, with its items and its attributes."""
-        data: dict[str, Any] = {TYPE: name_of(type(value)), "items": self._items(value, base)}
+        data: dict[str, Any] = {TYPE_KEY: stored_class_name(type(value)), "items": self._write_items(value, base)}
         if isinstance(value, deque):
             data["maxlen"] = value.maxlen
         if isinstance(value, defaultdict) and value.default_factory is not None:
             if not isinstance(value.default_factory, type):
                 raise UnstorableError(value.default_factory)
-            data["factory"] = name_of(value.default_factory)
+            data["factory"] = stored_class_name(value.default_factory)
         attributes = {name: attribute for name, attribute in attributes_of(value).items() if name != "default_factory"}
-        return {**data, "fields": self._named(attributes)} if attributes else data
+        return {**data, "fields": self._write_values(attributes)} if attributes else data
 
-    def _by_fields(self, value: Any) -> dict[str, Any]:
+    def _write_fields(self, value: Any) -> dict[str, Any]:
         """Write an object as its attributes. A model also keeps its extra, private and explicitly set fields."""
-        data: dict[str, Any] = {TYPE: name_of(type(value))}
+        data: dict[str, Any] = {TYPE_KEY: stored_class_name(type(value))}
         if not isinstance(value, BaseModel):
-            return {**data, "fields": self._named(attributes_of(value))}
-        data |= {"fields": self._named(value.__dict__), "set": sorted(value.__pydantic_fields_set__)}
+            return {**data, "fields": self._write_values(attributes_of(value))}
+        data |= {"fields": self._write_values(value.__dict__), "set": sorted(value.__pydantic_fields_set__)}
         for key, part in (("extra", value.__pydantic_extra__), ("private", value.__pydantic_private__)):
             if part is not None:
-                data[key] = self._named(part)
+                data[key] = self._write_values(part)
         return data
 
-    def _named(self, parts: dict[str, Any]) -> dict[str, Any]:
+    def _write_values(self, parts: dict[str, Any]) -> dict[str, Any]:
         """Write each value of a dict whose keys are attribute names."""
         return {name: self.write(part) for name, part in parts.items()}
 
 
-def by_codec(value: Any, lost: list[str]) -> dict[str, Any]:
+def write_with_codec(value: Any, lost: list[str]) -> dict[str, Any]:
     """Return a value as a tagged object whose content the `Codec` of its class has written.
 
     A description of each part that the codec drops is appended to `lost`.
@@ -259,7 +265,7 @@ def by_codec(value: Any, lost: list[str]) -> dict[str, Any]:
     """
     cls: type = type(value)
     try:
-        text, restored = Codec[Any](class_named(name_of(cls)), "a value").dump(
+        text, restored = Codec[Any](class_named(stored_class_name(cls)), "a value").dump(
             value, lambda _, losses: lost.extend(f"a part of a {cls.__name__} ({loss.text})" for loss in losses)
         )
     except (OSProtocolError, LookupError):
@@ -268,20 +274,24 @@ def by_codec(value: Any, lost: list[str]) -> dict[str, Any]:
     if type(restored) is not cls or canonical(restored) != canonical(value) or (is_secret and restored != value):
         raise UnstorableError(value)
     # Drop the type metadata that reading the value does not need.
-    text = comparable(text)
+    text = digest_form(text)
     # Store parsed data instead of text if that loses nothing, so that secrets in it are redacted like any others.
     is_plain = encode(data := decode(text)) == text.decode()
-    return {TYPE: name_of(cls), "value": data} if is_plain else {TYPE: name_of(cls), "json": text.decode()}
+    return (
+        {TYPE_KEY: stored_class_name(cls), "value": data}
+        if is_plain
+        else {TYPE_KEY: stored_class_name(cls), "json": text.decode()}
+    )
 
 
-class Reader:
-    """Reads what one `Writer` wrote. The values must be read in the order in which they were written.
+class TaggedReader:
+    """Reads what one `TaggedWriter` wrote. The values must be read in the order in which they were written.
 
-    Subclasses override `_live` to read more kinds of objects.
+    Subclasses override `_read_live_object` to read more kinds of objects.
     """
 
     def __init__(self) -> None:
-        self._made: list[Any] = []
+        self._objects: list[Any] = []
         """The mutable objects read so far. An object's index is the number that the writer gave it."""
 
     def read(self, data: Any) -> Any:
@@ -292,58 +302,58 @@ class Reader:
         """
         if isinstance(data, list):
             # A container gets its number before its items are read, because they may refer to it.
-            items = self._note([])
+            items = self._remember([])
             items.extend(map(self.read, data))
             return items
         if not isinstance(data, dict):
             return data
-        if TYPE not in data:
-            mapping = self._note({})
-            mapping.update(self._named(data))
+        if TYPE_KEY not in data:
+            mapping = self._remember({})
+            mapping.update(self._read_values(data))
             return mapping
-        return self._tagged(data[TYPE], data)
+        return self._read_tagged(data[TYPE_KEY], data)
 
-    def _tagged(self, name: str, data: dict[str, Any]) -> Any:
+    def _read_tagged(self, name: str, data: dict[str, Any]) -> Any:
         """Read an object whose ``$type`` is `name`. Its other keys say in which form it was written."""
         if name == "float":
             return float(data["value"])
-        if name == _SAME:
-            return self._made[data["value"]]
+        if name == _REFERENCE_TAG:
+            return self._objects[data["value"]]
         if name == "bytearray":
-            return self._note(bytearray.fromhex(data["value"]))
-        if name in _PLAIN:
-            return self._container(_PLAIN[name], {"items": data["value"]})
+            return self._remember(bytearray.fromhex(data["value"]))
+        if name in _BUILTIN_CONTAINER_BY_TAG:
+            return self._read_container(_BUILTIN_CONTAINER_BY_TAG[name], {"items": data["value"]})
         cls = class_named(name)
         if "scalar" in data:
             plain = self.read(data["scalar"])
-            return self._with_fields(type(plain).__new__(cls, plain), data)
+            return self._set_attributes(type(plain).__new__(cls, plain), data)
         if "items" in data:
-            return self._container(cls, data)
+            return self._read_container(cls, data)
         if "fields" in data:
-            return self._by_fields(cls, data)
-        if kind_of_class(cls) in LIVE:
-            return self._live(cls, data)
+            return self._read_fields(cls, data)
+        if kind_of_class(cls) in LIVE_KINDS:
+            return self._read_live_object(cls, data)
         value = Codec[Any](cls, "a value").load(data.get("json") or encode(data["value"]))
-        return value if kind_of(value) == "atom" else self._note(value)
+        return value if kind_of(value) == "atom" else self._remember(value)
 
-    def _note(self, value: Any) -> Any:
-        """Give an object the next number, as `Writer._note` did, and return the object."""
-        self._made.append(value)
+    def _remember(self, value: Any) -> Any:
+        """Give an object the next number, as `TaggedWriter._remember` did, and return the object."""
+        self._objects.append(value)
         return value
 
-    def _live(self, cls: type, data: dict[str, Any]) -> Any:
-        """Read an object that `Writer._live` wrote."""
+    def _read_live_object(self, cls: type, data: dict[str, Any]) -> Any:
+        """Read an object that `TaggedWriter._write_live_object` wrote."""
         if "http" not in data:
-            raise LookupError(f"the class {name_of(cls)} is not one of data")
-        return http_messages.made(cls, data["http"])
+            raise LookupError(f"the class {stored_class_name(cls)} is not one of data")
+        return http_messages.load_message(cls, data["http"])
 
-    def _container(self, cls: Any, data: dict[str, Any]) -> Any:
+    def _read_container(self, cls: Any, data: dict[str, Any]) -> Any:
         """Create a container and fill it with the methods of its built-in base, so that a subclass's do not run."""
-        base = base_of(cls)
+        base = container_base_of(cls)
         if base in (tuple, frozenset):
             container = base.__new__(cls, [self.read(item) for item in data["items"]])
         else:
-            container = self._note(base.__new__(cls))
+            container = self._remember(base.__new__(cls))
             if issubclass(base, dict):
                 for key, item in data["items"]:
                     base.__setitem__(container, self.read(key), self.read(item))
@@ -353,27 +363,29 @@ class Reader:
                 )
         if "factory" in data:
             container.default_factory = class_named(data["factory"])
-        return self._with_fields(container, data)
+        return self._set_attributes(container, data)
 
-    def _with_fields(self, instance: Any, data: dict[str, Any]) -> Any:
+    def _set_attributes(self, instance: Any, data: dict[str, Any]) -> Any:
         """Set the stored attributes on an instance, and return the instance."""
-        for name, value in self._named(data.get("fields", {})).items():
+        for name, value in self._read_values(data.get("fields", {})).items():
             set_attribute(instance, name, value)
         return instance
 
-    def _by_fields(self, cls: Any, data: dict[str, Any]) -> Any:
+    def _read_fields(self, cls: Any, data: dict[str, Any]) -> Any:
         """Create an instance from its stored attributes, without calling its constructor or validators."""
-        instance = self._note((SimpleNamespace if issubclass(cls, SimpleNamespace) else object).__new__(cls))
-        attributes = self._named(data["fields"])
+        instance = self._remember((SimpleNamespace if issubclass(cls, SimpleNamespace) else object).__new__(cls))
+        attributes = self._read_values(data["fields"])
         if issubclass(cls, BaseModel):
             for key in ("extra", "private"):
-                object.__setattr__(instance, f"__pydantic_{key}__", self._named(data[key]) if key in data else None)
+                object.__setattr__(
+                    instance, f"__pydantic_{key}__", self._read_values(data[key]) if key in data else None
+                )
             object.__setattr__(instance, "__pydantic_fields_set__", set(data["set"]))
         for name, value in (attributes | _new_defaults(cls, attributes)).items():
             set_attribute(instance, name, value)
         return instance
 
-    def _named(self, data: dict[str, Any]) -> dict[str, Any]:
+    def _read_values(self, data: dict[str, Any]) -> dict[str, Any]:
         """Read each value of a dict whose keys are strings."""
         return {name: self.read(part) for name, part in data.items()}
 

@@ -19,22 +19,29 @@ from pydantic_core import PydanticCustomError
 from osprotocol._foundation import limits
 from osprotocol._values.json import encode
 from osprotocol._values.serialization.excerpts import may_be_encrypted
-from osprotocol._values.tagged.data import TYPE, Reader, UnstorableError, Writer, by_codec, name_of
+from osprotocol._values.tagged.data import (
+    TYPE_KEY,
+    TaggedReader,
+    TaggedWriter,
+    UnstorableError,
+    stored_class_name,
+    write_with_codec,
+)
 
-_CONTEXT = {(AttributeError, "obj")}
+_SKIPPED_NATIVE_FIELDS = {(AttributeError, "obj")}
 """The native fields that are not stored, as (class, name). They only serve Python's "Did you mean" suggestions."""
 
 
-class ExceptionWriter(Writer):
-    """A `Writer` that also writes exceptions. The names of their unstorable parts are added to `lost`."""
+class ExceptionWriter(TaggedWriter):
+    """A `TaggedWriter` that also writes exceptions. The names of their unstorable parts are added to `lost`."""
 
-    def _live(self, value: Any) -> Any:
+    def _write_live_object(self, value: Any) -> Any:
         if not isinstance(value, BaseException):
-            return super()._live(value)
+            return super()._write_live_object(value)
         state = dump_exception(value, self.lost, self._depth)
-        if _built(type(value), state) is None:
+        if _build_exception(type(value), state) is None:
             raise UnstorableError(value)
-        return {TYPE: name_of(type(value)), "value": state}
+        return {TYPE_KEY: stored_class_name(type(value)), "value": state}
 
 
 class _PartWriter(ExceptionWriter):
@@ -44,22 +51,24 @@ class _PartWriter(ExceptionWriter):
     record that may have such a field is therefore written by the codec of its class.
     """
 
-    def _by_fields(self, value: Any) -> dict[str, Any]:
+    def _write_fields(self, value: Any) -> dict[str, Any]:
         if may_be_encrypted(value, type(value)):
             # If the record does not come back the same, its serializers lose something rather than encrypt it.
             with suppress(UnstorableError):
                 lost: list[str] = []
-                data = by_codec(value, lost)
+                data = write_with_codec(value, lost)
                 self.lost += lost
                 return data
-        return super()._by_fields(value)
+        return super()._write_fields(value)
 
 
-class ExceptionReader(Reader):
-    """A `Reader` that also reads exceptions."""
+class ExceptionReader(TaggedReader):
+    """A `TaggedReader` that also reads exceptions."""
 
-    def _live(self, cls: type, data: dict[str, Any]) -> Any:
-        return load_exception(cls, data["value"]) if issubclass(cls, Exception) else super()._live(cls, data)
+    def _read_live_object(self, cls: type, data: dict[str, Any]) -> Any:
+        return (
+            load_exception(cls, data["value"]) if issubclass(cls, Exception) else super()._read_live_object(cls, data)
+        )
 
 
 def dump_exception(error: BaseException, lost: list[str], depth: int = 0) -> dict[str, Any]:
@@ -99,8 +108,8 @@ def dump_exception(error: BaseException, lost: list[str], depth: int = 0) -> dic
         "attributes": dump_storable(attributes),
         "fields": dump_storable(fields),
     }
-    text = _text_of(error)
-    if text is not None and _text_of(_built(type(error), state)) != text:
+    text = _message_of(error)
+    if text is not None and _message_of(_build_exception(type(error), state)) != text:
         # Encoding replaces lone surrogates, which JSON cannot hold.
         state["text"] = text[: limits.TEXT_CHARACTERS].encode("utf-8", "replace").decode()
     return state
@@ -113,12 +122,12 @@ def load_exception(cls: type[Exception], state: dict[str, Any]) -> Exception | N
     is an instance of a subclass that prints it.
     """
     with suppress(TypeError):  # A class from a compiled library may not allow subclasses.
-        cls = with_text(cls, state["text"]) if "text" in state else cls
-    error: Exception | None = _built(cls, state)
+        cls = subclass_with_message(cls, state["text"]) if "text" in state else cls
+    error: Exception | None = _build_exception(cls, state)
     return error
 
 
-def with_text(cls: type[Exception], text: str) -> type[Exception]:
+def subclass_with_message(cls: type[Exception], text: str) -> type[Exception]:
     """Return a subclass with the same name whose instances always print `text`.
 
     This is for exceptions whose own `__str__` needs a part that was not stored.
@@ -127,7 +136,7 @@ def with_text(cls: type[Exception], text: str) -> type[Exception]:
     return type(cls)(cls.__name__, (cls,), members)  # type: ignore[misc,no-any-return]
 
 
-def _text_of(error: BaseException | None) -> str | None:
+def _message_of(error: BaseException | None) -> str | None:
     """Return the message of an exception; None if there is no exception, or if its `__str__` fails."""
     try:
         return None if error is None else str(error)
@@ -135,19 +144,19 @@ def _text_of(error: BaseException | None) -> str | None:
         return None
 
 
-def _descriptors(cls: type) -> Iterator[tuple[str, Any]]:
+def _native_field_descriptors(cls: type) -> Iterator[tuple[str, Any]]:
     """Yield the name and descriptor of each native field of an exception class."""
     for base in cls.__mro__:
         for name, member in vars(base).items() if base not in (BaseException, object) else ():
             is_field = isinstance(member, MemberDescriptorType | GetSetDescriptorType) and name[:2] != "__"
-            if is_field and (base, name) not in _CONTEXT:
+            if is_field and (base, name) not in _SKIPPED_NATIVE_FIELDS:
                 yield name, member
 
 
 def native_fields(error: BaseException) -> dict[str, Any]:
-    """Return the state that an exception keeps outside of `args` and its `__dict__`, for `refill`."""
+    """Return the state that an exception keeps outside of `args` and its `__dict__`, for `set_exception_state`."""
     fields = {}
-    for name, member in () if isinstance(error, BaseExceptionGroup) else _descriptors(type(error)):
+    for name, member in () if isinstance(error, BaseExceptionGroup) else _native_field_descriptors(type(error)):
         with suppress(AttributeError):  # The field has no value.
             value = member.__get__(error)
             # Built-in exceptions report an unset field as None. Setting it to None could change their message.
@@ -156,11 +165,13 @@ def native_fields(error: BaseException) -> dict[str, Any]:
     return fields
 
 
-def refill(error: BaseException, args: Iterable[Any], attributes: dict[str, Any], fields: dict[str, Any]) -> None:
+def set_exception_state(
+    error: BaseException, args: Iterable[Any], attributes: dict[str, Any], fields: dict[str, Any]
+) -> None:
     """Set the `args`, attributes and native fields of an exception, without calling its methods."""
     BaseException.args.__set__(error, tuple(args))  # type: ignore[attr-defined]
     vars(error).update(attributes)
-    for name, member in _descriptors(type(error)):
+    for name, member in _native_field_descriptors(type(error)):
         if name in fields:
             with suppress(AttributeError):  # A read-only field gets its value from the arguments.
                 member.__set__(error, fields[name])
@@ -183,16 +194,16 @@ def _validation_fields(error: ValidationError, lost: list[str], depth: int) -> d
     return {"title": error.title, "errors": line_errors}
 
 
-def _built(cls: type[Any], state: dict[str, Any]) -> Any:
+def _build_exception(cls: type[Any], state: dict[str, Any]) -> Any:
     """Create an exception of exactly this class from its stored state; None if it cannot be instantiated."""
-    args, fields = [ExceptionReader().read(argument) for argument in state["args"]], _loaded(state["fields"])
-    error = _validation_error(cls, fields) if issubclass(cls, ValidationError) else allocated(cls, args)
+    args, fields = [ExceptionReader().read(argument) for argument in state["args"]], _read_parts(state["fields"])
+    error = _validation_error(cls, fields) if issubclass(cls, ValidationError) else allocate_exception(cls, args)
     if error is not None:
-        refill(error, args, _loaded(state["attributes"]), fields)
+        set_exception_state(error, args, _read_parts(state["attributes"]), fields)
     return error
 
 
-def allocated(cls: type[Any], args: list[Any]) -> Any:
+def allocate_exception(cls: type[Any], args: list[Any]) -> Any:
     """Create an instance of an exception class without calling `__init__`; None if that is not possible.
 
     The class's own `__new__` may need other arguments, or return another class as that of `OSError` does. The `__new__`
@@ -232,6 +243,6 @@ def _validation_error(cls: type[ValidationError], fields: dict[str, Any]) -> Val
     return cls.from_exception_data(fields["title"], line_errors)
 
 
-def _loaded(parts: dict[str, Any]) -> dict[str, Any]:
+def _read_parts(parts: dict[str, Any]) -> dict[str, Any]:
     """Read stored parts by name. Each had its own writer, so each needs its own reader."""
     return {name: ExceptionReader().read(part) for name, part in parts.items()}

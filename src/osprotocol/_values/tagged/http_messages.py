@@ -12,11 +12,11 @@ from contextlib import suppress
 from typing import Any
 
 _LIBRARIES = ("httpx", "httpx2")
-_DROPPED = frozenset(("set-cookie", "authorization", "cookie", "content-encoding", "transfer-encoding"))
+_DROPPED_HEADERS = frozenset(("set-cookie", "authorization", "cookie", "content-encoding", "transfer-encoding"))
 """The headers that are not stored: credentials, and the body's encoding, because the body is stored decoded."""
 
 
-def parts_of(value: Any) -> dict[str, Any] | None:
+def dump_message(value: Any) -> dict[str, Any] | None:
     """Return a request, a response or a `Headers` object as JSON data; None for any other value.
 
     A response's body is stored as text. Invalid UTF-8 and NUL characters are replaced, so a binary body changes.
@@ -25,25 +25,25 @@ def parts_of(value: Any) -> dict[str, Any] | None:
     if cls.__module__ not in _LIBRARIES:
         return None
     if cls.__name__ == "Headers":
-        return {"headers": [[name, text] for name, text in value.multi_items() if name.lower() not in _DROPPED]}
+        return {"headers": [[name, text] for name, text in value.multi_items() if name.lower() not in _DROPPED_HEADERS]}
     if cls.__name__ == "Request":
         return {"method": value.method, "url": str(value.url.copy_with(query=None, username=None, password=None))}
     if cls.__name__ != "Response":
         return None
-    parts = {"status": value.status_code, **(parts_of(value.headers) or {})}
+    parts = {"status": value.status_code, **(dump_message(value.headers) or {})}
     with suppress(RuntimeError):  # The response has no request.
-        parts["request"] = parts_of(value.request)
+        parts["request"] = dump_message(value.request)
     with suppress(RuntimeError):  # The response was streamed, and its body has not been read.
         parts["body"] = value.content.decode("utf-8", "replace").replace("\0", "\ufffd")
     return parts
 
 
-def made(cls: Any, parts: dict[str, Any]) -> Any:
-    """Rebuild a request, a response or a `Headers` object from the data that `parts_of` returned."""
+def load_message(cls: Any, parts: dict[str, Any]) -> Any:
+    """Rebuild a request, a response or a `Headers` object from the data that `dump_message` returned."""
     if "url" in parts:
         return cls(parts["method"], parts["url"])
     headers = [(name.encode(), text.encode()) for name, text in parts["headers"]]
     if "status" not in parts:
         return cls(headers)
-    request = made(sys.modules[cls.__module__].Request, parts["request"]) if "request" in parts else None
+    request = load_message(sys.modules[cls.__module__].Request, parts["request"]) if "request" in parts else None
     return cls(parts["status"], headers=headers, content=parts.get("body", "").encode(), request=request)

@@ -20,12 +20,12 @@ __all__ = ["ObjectWriter", "UnstorableError", "dump_tagged", "load_tagged"]
 class ObjectWriter(ExceptionWriter):
     """An `ExceptionWriter` that also writes instances of plain classes, attribute by attribute."""
 
-    def _live(self, value: Any) -> Any:
+    def _write_live_object(self, value: Any) -> Any:
         # Exceptions count as native. They and httpx objects have their own forms, which the base classes write.
-        if kind_of(value) != "object" or is_native(type(value)) or http_messages.parts_of(value) is not None:
-            return super()._live(value)
-        self._note(value)
-        return self._by_fields(value)
+        if kind_of(value) != "object" or is_native(type(value)) or http_messages.dump_message(value) is not None:
+            return super()._write_live_object(value)
+        self._remember(value)
+        return self._write_fields(value)
 
 
 def dump_tagged(value: Any) -> Any:

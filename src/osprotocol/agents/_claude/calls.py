@@ -11,7 +11,7 @@ from claude_agent_sdk import ClaudeAgentOptions, Message, ToolResultBlock
 
 from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._claude.modes import Modes
-from osprotocol.agents._claude.transcript import Call, Transcript, blocks_of
+from osprotocol.agents._claude.transcript import Transcript, TranscriptCall, blocks_of
 from osprotocol.agents._claude.variables import Changes
 from osprotocol.agents._hosted import warn
 
@@ -44,15 +44,15 @@ class Calls:
         hooks = (options.hooks or {}).get("PostToolUse", ())
         self._filters = bool(has_settings) + sum(len(one.hooks) for one in hooks)
         self._changes, self._first_entry_s = changes, _FIRST_ENTRY_S
-        self._unanswered: list[Call] = []
-        self._cut_off: list[Call] = []
+        self._unanswered: list[TranscriptCall] = []
+        self._cut_off: list[TranscriptCall] = []
         self.root, self.directory = os.path.realpath(options.cwd or "."), "."
-        self.resumed: Call | None = None
-        self.refused: Call | None = None
+        self.resumed: TranscriptCall | None = None
+        self.refused: TranscriptCall | None = None
         self.failure: Exception | None = None
         self.modes = Modes(options)
-        self.queued: list[Call] = []
-        self.checked: list[Call] = []
+        self.queued: list[TranscriptCall] = []
+        self.checked: list[TranscriptCall] = []
 
     def close_earlier_turn(self) -> None:
         """Answer the call at which an earlier turn has stopped. Claude would make it."""
@@ -95,10 +95,10 @@ class Calls:
             self.refused = self.resumed
             self.refused.record.update(refused=True)
 
-    def _open(self) -> list[Call]:
+    def _open(self) -> list[TranscriptCall]:
         return [one for one in self._transcript.calls if one.is_open and not one.file]
 
-    def _answer(self, call: Call, otherwise: str = "", *, is_ours: bool = True) -> None:
+    def _answer(self, call: TranscriptCall, otherwise: str = "", *, is_ours: bool = True) -> None:
         fields = call.record.fields
         result = {"content": fields.get("result", otherwise)} | (
             {"is_error": True} if fields.get("failed", True) else {}
@@ -108,7 +108,7 @@ class Calls:
             content.append({"type": "text", "text": notice})
         self._transcript.write(is_ours=is_ours, type="user", message={"role": "user", "content": content})
 
-    async def find(self, asked: Any) -> Call:
+    async def find(self, asked: Any) -> TranscriptCall:
         """The call that a hook is asked about, once the transcript has the response that made it."""
         transcript, id, agent = self._transcript, asked["tool_use_id"], asked.get("agent_id", "")
 
@@ -125,7 +125,10 @@ class Calls:
             await asyncio.Event().wait()  # until the process is stopped
         if call is None:
             warn("Claude reports no transcript for a call, so a retry may repeat it with another key", in_steps=True)
-            call, self._first_entry_s = Call(agent, random_uuid(), 0, id, asked["tool_name"], asked["tool_input"]), 0
+            call, self._first_entry_s = (
+                TranscriptCall(agent, random_uuid(), 0, id, asked["tool_name"], asked["tool_input"]),
+                0,
+            )
         self.checked.append(call)
         self._unanswered.append(call)
         transcript.record()
@@ -136,7 +139,7 @@ class Calls:
             earlier.record.update(repeated=True)
         return call
 
-    def _unchecked(self, id: str, agent: str) -> Call | None:
+    def _unchecked(self, id: str, agent: str) -> TranscriptCall | None:
         """The first open call with an id that Claude has neither asked about nor refused."""
         taken = {(call.response, call.place) for call in (*self.checked, self.refused) if call is not None}
         for call in self._transcript.calls:
@@ -145,13 +148,13 @@ class Calls:
                 return call
         return None
 
-    def give_key(self, call: Call) -> None:
+    def give_key(self, call: TranscriptCall) -> None:
         """Give a call its key. The first has that of its step, as in the releases up to 0.3.0."""
         if call.record.key is None:
             is_taken = any(one.record.key == self._key for one in (*self.checked, *self._transcript.calls))
             call.record.keep_key(self._key + f":{call.response[:8]}{call.place}" * (is_taken and not self._shares_key))
 
-    def running(self, id: str | None, agent: str = "") -> Call | None:
+    def running(self, id: str | None, agent: str = "") -> TranscriptCall | None:
         """The newest call with an id."""
         return next((one for one in reversed(self.checked) if one.id == id and agent in one.file), None)
 
@@ -166,7 +169,7 @@ class Calls:
         self._transcript.is_closed = True
         self._transcript.grown.set()
 
-    async def commit(self, call: Call, asked: Any, **fields: Any) -> None:
+    async def commit(self, call: TranscriptCall, asked: Any, **fields: Any) -> None:
         """Store fields, with the directory and the mode that a hook reports. Claude waits for that hook."""
         if not (call.file or any(one.is_waiting for one in self.checked if one is not call)):  # that one may change it
             self.directory = fields["directory"] = os.path.relpath(asked["cwd"], self.root)  # noqa: ASYNC240 - no I/O
@@ -212,7 +215,7 @@ class Calls:
                     call.record.commit(result=block.content or "", failed=bool(block.is_error))
 
 
-def _is_cut_off(call: Call, unended_files: set[str]) -> bool:
+def _is_cut_off(call: TranscriptCall, unended_files: set[str]) -> bool:
     """Whether a call has begun, and an equal one would be its repetition."""
     fields = call.record.fields
     if "key" not in fields or fields.get("repeated") or fields.get("refused"):

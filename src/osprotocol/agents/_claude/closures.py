@@ -34,7 +34,9 @@ class ClosedOver:
 
     async def watch(self, body: Callable[[], Awaitable[T]]) -> T:
         """Run the body of a step, so that `shared` shows also the variables that it gives another value."""
-        if self.shared and self._found.has_installed:  # release 0.2.0 ignored the callbacks of installed packages
+        if (
+            self.shared and self._found.has_installed_callback
+        ):  # release 0.2.0 ignored the callbacks of installed packages
             self._run.require_format(STABLE_REPLAY)
         try:
             return await body()

@@ -10,7 +10,7 @@ from claude_agent_sdk import ClaudeAgentOptions, HookMatcher
 from claude_agent_sdk.types import HookCallback
 
 from osprotocol.agents._claude.calls import RESPONSE_S, STALE, Calls
-from osprotocol.agents._claude.transcript import Call
+from osprotocol.agents._claude.transcript import TranscriptCall
 from osprotocol.agents._decisions import Outcome, edit_notice
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
 
@@ -112,7 +112,7 @@ class Hooks:
             return _answer("deny", permissionDecisionReason="The policy failed.") | {"continue_": False}
         return answer
 
-    def _verdict(self, call: Call, asked: Any) -> dict[str, Any]:
+    def _verdict(self, call: TranscriptCall, asked: Any) -> dict[str, Any]:
         tool, fields = asked["tool_name"], call.record.fields
         waiting = [one for one in self.unasked() if one is not call]
         if any(one.id == call.id for one in waiting):
@@ -142,7 +142,7 @@ class Hooks:
             case Ask():
                 return _answer("defer")
 
-    def unasked(self) -> list[Call]:
+    def unasked(self) -> list[TranscriptCall]:
         """The deferred calls about which Claude has told its model nothing."""
         return [one for one in self._calls.checked if one.is_waiting]
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from claude_agent_sdk import ClaudeAgentOptions, PermissionResultAllow, PermissionUpdate
 
-from osprotocol.agents._claude.transcript import Call
+from osprotocol.agents._claude.transcript import TranscriptCall
 from osprotocol.agents._hosted import warn
 
 _PLAN = "plan"
@@ -44,7 +44,7 @@ class Modes:
         self._mode: _Mode | None = None
         self._number = 0
 
-    def recover(self, calls: list[Call], *, continues_turn: bool) -> None:
+    def recover(self, calls: list[TranscriptCall], *, continues_turn: bool) -> None:
         """Take the mode to which this turn has switched, unless the options have named another since."""
         stored = [_Mode(**call.record.fields["mode"]) for call in calls if "mode" in call.record.fields]
         if not stored:

@@ -7,7 +7,7 @@ from typing import Any
 from claude_agent_sdk import AssistantMessage, Message, StreamEvent, TextBlock, ToolResultBlock, ToolUseBlock
 
 from osprotocol._runtime.adapters import AgentStep
-from osprotocol.agents._claude.transcript import Call, blocks_of
+from osprotocol.agents._claude.transcript import TranscriptCall, blocks_of
 from osprotocol.agents._streaming import EVENTS, Stream, as_part, call_part, result_part
 
 _NO_MODEL = "<synthetic>"
@@ -22,7 +22,7 @@ class Sender:
         self._draft: list[str] = []
         self._tool_by_id: dict[str, str] = {}
 
-    def repeat(self, entries: list[Any], calls: list[Call]) -> None:
+    def repeat(self, entries: list[Any], calls: list[TranscriptCall]) -> None:
         """Send what the conversation keeps of the step's earlier tries, whose parts readers have discarded."""
         self._tool_by_id = {one.id: one.tool for one in calls}
         for entry in entries if self._stream else ():

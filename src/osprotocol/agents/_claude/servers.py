@@ -13,7 +13,7 @@ from claude_agent_sdk import ClaudeAgentOptions
 from mcp.types import CallToolRequest
 
 from osprotocol.agents._claude.calls import Calls
-from osprotocol.agents._claude.transcript import Call
+from osprotocol.agents._claude.transcript import TranscriptCall
 from osprotocol.agents._hosted import setting
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._limits import current_guard
@@ -32,7 +32,7 @@ class Servers:
         self._config_by_name: dict[str, Any] = options.mcp_servers if isinstance(options.mcp_servers, dict) else {}
         self._calls = calls
 
-    def external_names(self, calls: Iterable[Call]) -> list[str]:
+    def external_names(self, calls: Iterable[TranscriptCall]) -> list[str]:
         """Return the servers of some calls, except those in this process."""
         names = {self._server_of(call.tool) for call in calls if call.tool.startswith("mcp__")}
         return sorted(name for name in names if "instance" not in self._config_by_name.get(name, {}))

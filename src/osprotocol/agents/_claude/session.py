@@ -30,7 +30,7 @@ from osprotocol.agents._claude.hooks import Hooks
 from osprotocol.agents._claude.sending import Sender
 from osprotocol.agents._claude.servers import Servers, call_key
 from osprotocol.agents._claude.totals import Turns, added_up, out_of_turns, session_error, spent_in
-from osprotocol.agents._claude.transcript import FOR_CALLER, Call, Entries, Transcript, is_prompt
+from osprotocol.agents._claude.transcript import FOR_CALLER, Entries, Transcript, TranscriptCall, is_prompt
 from osprotocol.agents._claude.variables import Changes
 from osprotocol.agents._decisions import Outcome
 from osprotocol.agents._hosted import agent_step, key_prefix, this_run, warn
@@ -123,7 +123,7 @@ class Turn:
         is_repeated = bool(record.fields)
         if not is_repeated:
             follows_failure = self.past and self.past[-1].has_failed
-            record.update(shares_key=this_run().is_begun_by_release(step) and not follows_failure)
+            record.update(shares_key=this_run().was_begun_by_old_release(step) and not follows_failure)
         if self.failure is not None:
             raise self.failure
         if record.fields["shares_key"]:
@@ -315,7 +315,7 @@ class _Session:
             raise session_error(added_up([*earlier, out_of_turns(self._results[-1])]), self._given)
         return self._results[-1]
 
-    def _check_approvals(self, stopped_for: Call | None) -> None:
+    def _check_approvals(self, stopped_for: TranscriptCall | None) -> None:
         """Check that Claude has stopped for a call that needs people."""
         for call in self._calls.checked:
             is_refused = call.is_held and not (call.is_waiting or call.record.fields["hooks"])
@@ -337,7 +337,7 @@ class _Session:
         if self._calls.queued and (notice := self._hooks.refusal_notice()):  # there was no prompt to add it to
             self._transcript.write(type="user", isMeta=True, message={"role": "user", "content": notice})
 
-    def _defer(self, part: Part, held: DeferredToolUse, call: Call | None) -> Part:
+    def _defer(self, part: Part, held: DeferredToolUse, call: TranscriptCall | None) -> Part:
         """Leave the session so that it can resume at a deferred call. Without a `call`, the user's hook deferred it."""
         has_files = not self._is_new or self._transcript.added or self._given.enable_file_checkpointing
         if not has_files:
@@ -357,7 +357,7 @@ class _Session:
     def _part(self, result: ResultMessage) -> Part:
         return Part(result, self._transcript.added, self._turns.count, self._usd, directory=self._calls.directory)
 
-    def _held(self, result: ResultMessage) -> Call | None:
+    def _held(self, result: ResultMessage) -> TranscriptCall | None:
         """The first of the calls for which Claude has stopped, if the policy has deferred it."""
         held, unasked = result.deferred_tool_use, self._hooks.unasked()
         if held and any(one.id == held.id for one in unasked):

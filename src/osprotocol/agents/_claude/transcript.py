@@ -29,7 +29,7 @@ _SHARED = ("sessionId", "timestamp", "cwd", "version", "isSidechain")
 
 
 @dataclass(eq=False)
-class Call:
+class TranscriptCall:
     """A tool call. It is open until the transcript has its result, or the next prompt."""
 
     file: str
@@ -104,7 +104,7 @@ class Transcript(SessionStore):
         self._unstored: Entries = {}
         self.files: Entries = {"": []}
         self.added: Entries = {}
-        self.calls: list[Call] = []
+        self.calls: list[TranscriptCall] = []
         self.session, self.grown = "", asyncio.Event()
         self.is_copy = self.is_closed = False
         while stored := self._increment().fields:
@@ -146,7 +146,7 @@ class Transcript(SessionStore):
                 self._index(name, entries)
         self.is_copy = bool(ours) and _uuids(self.files[""]) != known
 
-    def executed_calls(self, parts: list[Entries]) -> list[Call]:
+    def executed_calls(self, parts: list[Entries]) -> list[TranscriptCall]:
         """The calls that have reached their tools, in this step or in some earlier ones."""
         responses = _uuids([entry for part in (*parts, self.added) for entries in part.values() for entry in entries])
         own = (call for call in self.calls if call.response in responses)
@@ -167,7 +167,9 @@ class Transcript(SessionStore):
                     call.outcome = "error" if result.get("is_error") else "result"
                     results.remove(result)
             uses = enumerate(blocks_of(entry, "tool_use"))
-            new = [Call(name, entry["uuid"], place, one["id"], one["name"], one["input"]) for place, one in uses]
+            new = [
+                TranscriptCall(name, entry["uuid"], place, one["id"], one["name"], one["input"]) for place, one in uses
+            ]
             self.calls += new
             waiting = [one for one in waiting if one.is_open] + new
 
@@ -184,7 +186,7 @@ class Transcript(SessionStore):
         chained = same | {"parentUuid": last["uuid"], "uuid": random_uuid()}
         (self._add if is_ours else self._index)("", [fields if fields["type"] == FOR_CALLER else chained | fields])
 
-    def defer(self, call: Call) -> None:
+    def defer(self, call: TranscriptCall) -> None:
         """Make a call the one that Claude resumes, which is the last that was deferred."""
         notes = [one.get("attachment", {}) for one in self.files[""]]
         ids = [one["toolUseID"] for one in notes if one.get("type") == "hook_deferred_tool"]

@@ -51,7 +51,7 @@ def install() -> None:
         setattr(Pregel, name, wrap(getattr(Pregel, name)))
 
 
-class _Call:
+class _GraphCall:
     """One call of a graph in hosted code.
 
     Attributes:
@@ -160,7 +160,7 @@ def _invoking(invoke: Callable[..., Any]) -> Callable[..., Any]:
             except GraphInterrupt as stop:
                 setattr(stop, FROM_GRAPH, running_step() is not None)
                 raise
-        call = _Call(self, config, input)
+        call = _GraphCall(self, config, input)
         given = await call.prepared(input)
         while True:
             try:
@@ -179,7 +179,7 @@ def _invoking(invoke: Callable[..., Any]) -> Callable[..., Any]:
 
 def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
     async def chunks(graph: Pregel, input: Any, config: Any, options: dict[str, Any]) -> AsyncIterator[Any]:
-        call = _Call(graph, config, input)
+        call = _GraphCall(graph, config, input)
         given, thread = await call.prepared(input), call.thread
         while True:
             try:
@@ -227,11 +227,11 @@ def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
     return astream
 
 
-def _with_thread(graph: Pregel, config: Any) -> _Call | None:
+def _with_thread(graph: Pregel, config: Any) -> _GraphCall | None:
     has_thread = isinstance(graph.checkpointer, BaseCheckpointSaver)
     if has_thread and isinstance(running.get(), OwnCode) and not is_hosted():
         _warn_of_access()
-    return _Call(graph, config) if has_thread and _applies(graph, config) else None
+    return _GraphCall(graph, config) if has_thread and _applies(graph, config) else None
 
 
 def _reading(read: Callable[..., Any]) -> Callable[..., Any]:

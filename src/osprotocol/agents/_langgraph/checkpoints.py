@@ -109,7 +109,7 @@ class CheckpointLog:
                 await saver.aput(config, checkpoint, load(entry["metadata"]), versions)
 
     def _pack_channel(self, name: str, value: Any) -> str | list[str]:
-        return self._lists[name].converted(value) if type(value) is list else self._store(value)
+        return self._lists[name].convert(value) if type(value) is list else self._store(value)
 
     def _pack(self, value: Any) -> str | list[str]:
         return self._store_each(value) if type(value) is list else self._store(value)

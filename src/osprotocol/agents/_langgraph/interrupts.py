@@ -13,7 +13,7 @@ from pydantic_core import to_json
 
 from osprotocol._foundation import limits
 from osprotocol._runtime.adapters import InterruptAnswer, about
-from osprotocol._values.schemas.reader import resolve
+from osprotocol._values.schemas.reader import resolve_reference
 from osprotocol.agents.consent import consent
 from osprotocol.agents.policy import Ask
 from osprotocol.context import Context, current_context
@@ -80,7 +80,7 @@ def _inlined(part: Any, root: Any, seen: tuple[str, ...] = ()) -> Any:
         if key != "$defs" and not (key == "$ref" and isinstance(one, str)) and not _is_discriminator(key, one)
     }
     reference = part.get("$ref")
-    target = None if reference in seen else resolve(reference, root)
+    target = None if reference in seen else resolve_reference(reference, root)
     return _inlined(target, root, (*seen, part["$ref"])) | rest if isinstance(target, dict) else rest
 
 

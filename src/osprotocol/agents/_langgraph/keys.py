@@ -103,21 +103,21 @@ def note(kind: str, value: Any) -> Any:
 
 
 @dataclass
-class _Call:
+class _NodeCall:
     """A call of a tool or task. Its `name` is the same in each execution of the node; the model's `id` may not be."""
 
     name: str
-    outer: _Call | None
+    outer: _NodeCall | None
     id: str | None
     task: str
     has_failed: bool = False
     ended: Future[None] = field(default_factory=Future)
 
 
-_call: ContextVar[_Call | None] = ContextVar("osprotocol_langchain_call", default=None)
+_call: ContextVar[_NodeCall | None] = ContextVar("osprotocol_langchain_call", default=None)
 
 
-def _running_call() -> _Call | None:
+def _running_call() -> _NodeCall | None:
     call = _call.get()
     while call is not None and call.ended.done():  # its end may be reported in another context
         call = call.outer
@@ -142,9 +142,9 @@ class Calls(BaseCallbackHandler):
 
     def __init__(self, visit: Visit, task_by_name: dict[str, str]) -> None:
         self.visit, self._task_by_name = visit, task_by_name
-        self._by_name: dict[str, _Call] = {}
+        self._by_name: dict[str, _NodeCall] = {}
         self.by_place: dict[str, ModelCall] = {}
-        self.running: dict[UUID, _Call] = {}
+        self.running: dict[UUID, _NodeCall] = {}
         self._lock = threading.Lock()
 
     def _note_effect(self) -> None:
@@ -168,7 +168,7 @@ class Calls(BaseCallbackHandler):
         with setting(_calls, self), setting(_call, None):
             yield
 
-    def claim(self, tool: str, arguments: Any, id: str | None = None, task: str = "") -> _Call:
+    def claim(self, tool: str, arguments: Any, id: str | None = None, task: str = "") -> _NodeCall:
         """Name the next call. One that repeats a failed call has its name."""
         self._note_effect()
         kind, owner = digest_of([caller(), tool, arguments]), None if caller() else model_call.get()
@@ -184,7 +184,7 @@ class Calls(BaseCallbackHandler):
         with self._lock:
             name = next(filter(is_free, (digest_of_text(f"{kind} {number}") for number in count())))
             is_repeated = name not in self._by_name and self.visit.record(name).fields
-            call = self._by_name[name] = _Call(name, _running_call(), id, task)
+            call = self._by_name[name] = _NodeCall(name, _running_call(), id, task)
             if owner is not None:
                 owner.record.update(keys=sorted({name, *owner.record.fields.get("keys", ())}))
         if is_repeated:
@@ -199,7 +199,7 @@ class Calls(BaseCallbackHandler):
             skip()
         return int(note(kind, number))
 
-    def enter(self, call: _Call) -> None:
+    def enter(self, call: _NodeCall) -> None:
         """Let a call run in this context."""
         _call.set(call)
 

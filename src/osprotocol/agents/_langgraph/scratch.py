@@ -66,7 +66,7 @@ class Scratch(OwnSaver):
         values = dict(checkpoint["channel_values"])
         for channel in new_versions:
             if type(values.get(channel)) is list:
-                values[channel] = _Copy(self._lists[channel].converted(values[channel]))
+                values[channel] = _Copy(self._lists[channel].convert(values[channel]))
         saved = super().put(_in_thread(config), {**checkpoint, "channel_values": values}, metadata, new_versions)
         namespace, previous = config["configurable"]["checkpoint_ns"], config["configurable"].get("checkpoint_id")
         if ":" in namespace:  # a subgraph that is named after its task ends with that task

@@ -17,7 +17,7 @@ from langchain_core.tracers.context import register_configure_hook
 from langgraph.constants import TAG_NOSTREAM
 from langgraph.types import Command
 
-from osprotocol.agents._calls import Call
+from osprotocol.agents._calls import ModelToolCall
 from osprotocol.agents._hosted import warn
 from osprotocol.agents._langgraph.keys import model_call
 from osprotocol.agents._langgraph.stream_usage import would_lose_usage
@@ -27,9 +27,9 @@ from osprotocol.agents._transcript import Draft, Said, Transcript
 from osprotocol.agents._usage import has_budget
 
 
-def call_of(call: Any) -> Call:
+def call_of(call: Any) -> ModelToolCall:
     """A call in the form that all adapters share."""
-    return Call(call.get("id"), call["name"], call["args"])
+    return ModelToolCall(call.get("id"), call["name"], call["args"])
 
 
 def said_in(message: BaseMessage) -> Said:
@@ -62,7 +62,7 @@ class GraphTranscript(Transcript):
 
     def add_result(self, result: ToolMessage, ref: tuple[str, str]) -> None:
         """Hold a result back until the filters have seen it."""
-        self.expect(Call(result.tool_call_id, result.name or "", {}), ref)
+        self.expect(ModelToolCall(result.tool_call_id, result.name or "", {}), ref)
         self.results.append(result)
 
     def replace_results(self, messages: Iterable[BaseMessage]) -> None:

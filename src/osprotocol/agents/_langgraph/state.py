@@ -16,8 +16,8 @@ from langgraph.types import Command, Overwrite, Send
 
 from osprotocol._foundation.ids import random_uuid
 from osprotocol._runtime.adapters import digest_of_data
-from osprotocol._values.inspection.columns import address
-from osprotocol._values.inspection.kinds import LIVE, fields_of, kind_of, set_field
+from osprotocol._values.inspection.columns import object_id
+from osprotocol._values.inspection.kinds import LIVE_KINDS, fields_of, kind_of, set_field
 from osprotocol.agents._hosted import remembered
 from osprotocol.agents._internals import require_internal
 
@@ -112,18 +112,18 @@ def without_state(result: Any, state: Any) -> Any:
     """A result in which the objects of the state, and its messages, are references."""
     parts = parts_of_state(state)
     keys = {
-        address(part): key for key, part in parts.items() if kind_of(part) != "atom" and not isinstance(part, tuple)
+        object_id(part): key for key, part in parts.items() if kind_of(part) != "atom" and not isinstance(part, tuple)
     }
 
     @cache
     def indexes_in(key: str) -> dict[int, int]:
-        return dict(zip(map(address, parts[key]), count())) if isinstance(parts[key], list) else {}
+        return dict(zip(map(object_id, parts[key]), count())) if isinstance(parts[key], list) else {}
 
     def referred(value: Any) -> Any:
-        if address(value) in keys:
-            return {_FROM_STATE: [keys[address(value)]]}
+        if object_id(value) in keys:
+            return {_FROM_STATE: [keys[object_id(value)]]}
         for key in reversed(parts) if isinstance(value, BaseMessage) else ():
-            if (at := indexes_in(key).get(address(value))) is not None:
+            if (at := indexes_in(key).get(object_id(value))) is not None:
                 return {_FROM_STATE: [key, at]}
         return value
 
@@ -149,7 +149,7 @@ def digest_of(value: Any, *, as_shown: bool = False) -> str:
     def stable(part: Any) -> Any:
         if isinstance(part, BaseMessage):
             return part.model_copy(update={"id": None})
-        return re.sub(r" at 0x\w+", "", repr(part)) if as_shown and kind_of(part) in LIVE else part
+        return re.sub(r" at 0x\w+", "", repr(part)) if as_shown and kind_of(part) in LIVE_KINDS else part
 
     return digest_of_data(_mapped(value, stable))
 

@@ -24,7 +24,7 @@ from openai.types.responses import Response, ResponseStreamEvent, ResponseUsage
 from pydantic_core import to_jsonable_python
 
 from osprotocol.agents import _calls
-from osprotocol.agents._calls import Call
+from osprotocol.agents._calls import ModelToolCall
 from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, is_recorded, record_of
 from osprotocol.agents._openai.proxies import Proxy, Substitute, substitute
 from osprotocol.agents._openai.scope import Scope, ToolCall
@@ -168,7 +168,7 @@ def _said_in(response: ModelResponse) -> Said:
             name = item.get("name") or item["type"].removesuffix("_call")
             given = item.get("arguments") or item.get("input") or item.get("action") or item.get("operation")
             arguments = given if isinstance(given, dict) else ToolCall.of_text(name, "", str(given or "")).arguments
-            calls.append(Call(item["call_id"], name, arguments))
+            calls.append(ModelToolCall(item["call_id"], name, arguments))
     return Said(text, calls)
 
 

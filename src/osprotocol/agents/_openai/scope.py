@@ -15,7 +15,7 @@ from agents.tool import get_function_tool_origin
 from pydantic_core import to_jsonable_python
 
 from osprotocol._runtime.adapters import PastOperation
-from osprotocol.agents._calls import Call, CallRecord, Response
+from osprotocol.agents._calls import CallRecord, ModelToolCall, Response
 from osprotocol.agents._decisions import Outcome, current_rule, decide, may_hold
 from osprotocol.agents._hosted import (
     StepSettings,
@@ -126,7 +126,7 @@ class Scope:
 
     def record_of(self, call: ToolCall) -> CallRecord:
         """The record of a call of the latest response."""
-        return self.calls.find(Call(call.id, call.tool, call.arguments))
+        return self.calls.find(ModelToolCall(call.id, call.tool, call.arguments))
 
     def send_results(self, items: Iterable[Any]) -> None:
         """Send the results that the stream lacks, from the items of a conversation."""

@@ -21,7 +21,7 @@ from pydantic_ai.tools import (
 )
 from pydantic_core import ValidationError, to_json, to_jsonable_python
 
-from osprotocol._lifecycle.schema import problems_in, problems_of
+from osprotocol._lifecycle.schema import problems_in, problems_of_schema
 from osprotocol.agents._decisions import (
     ALLOW_ALL,
     Outcome,
@@ -167,7 +167,7 @@ class Approvals:
     def _refused_by_release(self, run: AgentRun, call: ToolCallPart, tool: ToolDefinition) -> Outcome | None:
         """Releases asked nobody about arguments that Pydantic AI has to convert, and told the model so."""
         schema, sent = tool.parameters_json_schema, call.args_as_dict()
-        if not run.is_from_release or problems_of(schema) or not (problems := problems_in(sent, schema)):
+        if not run.is_from_release or problems_of_schema(schema) or not (problems := problems_in(sent, schema)):
             return None
         if is_hosted_recorded(_key(run, call)) or not isinstance(rule_for(self._policy, call.tool_name, sent), Ask):
             return None
@@ -267,7 +267,7 @@ def _arguments(
     They are the model's. Where those do not fit, as ``"5"`` for an integer, they are what the tool will get.
     """
     sent = call.args_as_dict()
-    problems = () if problems_of(schema) else problems_in(sent, schema)
+    problems = () if problems_of_schema(schema) else problems_in(sent, schema)
     if not problems:
         return sent, schema
     only = next(iter(validated.values()), None)

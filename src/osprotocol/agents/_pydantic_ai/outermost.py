@@ -19,7 +19,7 @@ from pydantic_ai.messages import ToolCallPart, ToolReturn
 from pydantic_ai.output import OutputContext
 from pydantic_ai.tools import RunContext, ToolDefinition
 
-from osprotocol.agents._calls import Call
+from osprotocol.agents._calls import ModelToolCall
 from osprotocol.agents._hosted import is_hosted, setting
 from osprotocol.agents._pydantic_ai.run import call_of, run_of
 from osprotocol.agents._pydantic_ai.steps import ToolGuards, tool_guards
@@ -66,5 +66,5 @@ class Outermost(AbstractCapability[Any]):
         run = run_of(ctx)
         if not is_hosted() or run.is_from_release or ctx.partial_output or ctx.tool_call_id is None:
             return await handler(output)
-        record = run.calls.find(Call(ctx.tool_call_id, ctx.tool_name or "", None))
+        record = run.calls.find(ModelToolCall(ctx.tool_call_id, ctx.tool_name or "", None))
         return await run.calls.parallel.run(partial(handler, output), record, _HANDLED)

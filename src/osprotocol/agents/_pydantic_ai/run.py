@@ -10,7 +10,7 @@ from pydantic_ai.messages import INTERRUPTED_TOOL_RETURN_CONTENT, ModelMessage, 
 from pydantic_ai.tools import RunContext, ToolDefinition
 
 from osprotocol._runtime.adapters import workflow_run
-from osprotocol.agents._calls import Call, Response
+from osprotocol.agents._calls import ModelToolCall, Response
 from osprotocol.agents._hosted import INTERRUPTED, is_hosted, is_recorded, is_replaying
 from osprotocol.agents._transcript import Transcript
 from osprotocol.agents._verdicts import Verdict
@@ -84,9 +84,9 @@ def run_of(ctx: RunContext[Any]) -> AgentRun:
     return AgentRun(ctx.run_id, ctx.run_id, ctx.deps)  # its toolsets are prepared before it begins
 
 
-def call_of(part: ToolCallPart) -> Call:
+def call_of(part: ToolCallPart) -> ModelToolCall:
     """A call in the form that all adapters share."""
-    return Call(part.tool_call_id, part.tool_name, part.args)
+    return ModelToolCall(part.tool_call_id, part.tool_name, part.args)
 
 
 def mark_unknown_outcomes(messages: list[ModelMessage]) -> None:

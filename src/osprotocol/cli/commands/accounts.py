@@ -133,7 +133,7 @@ async def user_link(
     """
     if address is not None and not re.fullmatch(r"https?://[^\s/?#]+(/[^\s/?#]+)*/?", address):
         raise CommandError(f"--address {address!r} is not valid; use an address such as https://runs.example.org")
-    from osprotocol._store.callback_urls import ADDRESS
+    from osprotocol._store.callback_urls import ADDRESS_SETTING
 
     expires = to_datetime(SystemClock().now()) + _LINK_LIFETIME
     async with session.services() as services:
@@ -141,7 +141,7 @@ async def user_link(
         if user is None:
             raise UserNotFoundError(name)
         secret = await services.links.create_sign_in(user.name, expires, by=operating_system_user())
-        address = address or await services.settings.get(ADDRESS) or "http://127.0.0.1:8321"
+        address = address or await services.settings.get(ADDRESS_SETTING) or "http://127.0.0.1:8321"
     link = f"{address.rstrip('/')}/sign-in?code={secret}"
     session.write({"user": user.name, "link": link, "expiresAt": to_iso(from_datetime(expires))}, link)
 

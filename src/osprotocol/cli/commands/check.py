@@ -69,13 +69,13 @@ async def _database_file(session: Session) -> AsyncIterator[Path]:
     path = session.database()
     if path is None:
         require_postgres()
-        from osprotocol._postgres.connections.address import read_address
+        from osprotocol._postgres.connections.address import parse_address
         from osprotocol._transfer import save
 
         with tempfile.TemporaryDirectory(prefix="osp-check-") as folder:
             path = Path(folder) / "runs.db"
             # Bypass the client, which would upgrade the schema.
-            await asyncio.to_thread(save, read_address(session.address or ""), path, SystemClock().now())
+            await asyncio.to_thread(save, parse_address(session.address or ""), path, SystemClock().now())
             yield path
     elif path.exists():
         yield path

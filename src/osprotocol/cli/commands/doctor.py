@@ -113,9 +113,9 @@ async def _find_lock(session: Session, tables: tuple[str, ...] | None) -> str | 
     """Describe a lock on one of these tables. A client of PostgreSQL would wait for it without a timeout."""
     if not session.is_shared:
         return None
-    from osprotocol._postgres.doctor import lasting_lock
+    from osprotocol._postgres.doctor import find_lasting_lock
 
-    return await asyncio.to_thread(lasting_lock, session.address or "", tables)
+    return await asyncio.to_thread(find_lasting_lock, session.address or "", tables)
 
 
 def _check_database(session: Session) -> Iterator[Finding]:

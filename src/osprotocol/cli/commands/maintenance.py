@@ -44,14 +44,16 @@ async def move(
     if not is_postgres(target):
         raise CommandError("URL is not valid; use postgresql://USER@HOST/DATABASE")
     require_postgres()
-    from osprotocol._postgres.connections.address import read_address
+    from osprotocol._postgres.connections.address import parse_address
     from osprotocol._transfer import move as move_all
 
-    address = read_address(target)
+    address = parse_address(target)
     async with replace(session, url=str(source)).connect():
         pass  # connecting migrates an older file, and releases the runs of dead workers
     count = await asyncio.to_thread(move_all, source, address)
-    session.write({"runs": count, "to": address.shown}, f"{count} runs moved; set --db or OSP_URL to the new database")
+    session.write(
+        {"runs": count, "to": address.display_url}, f"{count} runs moved; set --db or OSP_URL to the new database"
+    )
 
 
 @command("prune")
@@ -108,12 +110,12 @@ async def migrate(
     if not session.is_shared:
         raise CommandError("choose a PostgreSQL database with --db; a database file is upgraded at the next start")
     require_postgres()
-    from osprotocol._postgres.connections.address import read_address
+    from osprotocol._postgres.connections.address import parse_address
     from osprotocol._postgres.indexes import IndexBuilder
-    from osprotocol._postgres.migrations import prepare
+    from osprotocol._postgres.migrations import migrate_and_grant
 
-    version = await asyncio.to_thread(prepare, session.address or "", grant or [])
-    with closing(IndexBuilder(read_address(session.address or ""))) as indexes:
+    version = await asyncio.to_thread(migrate_and_grant, session.address or "", grant or [])
+    with closing(IndexBuilder(parse_address(session.address or ""))) as indexes:
         await asyncio.to_thread(indexes.finish, say)
     session.write({"schemaVersion": version}, f"schema version {version}")
 

@@ -126,11 +126,11 @@ def _row(found: Reach) -> tuple[object, ...]:
 
 
 async def _send_test(session: Session, services: Services, found: Reach, proxy_url: str | None) -> ExitCode:
-    from osprotocol._store.callback_urls import ADDRESS
+    from osprotocol._store.callback_urls import ADDRESS_SETTING
     from osprotocol.server.channels.channels import Channels
 
     channels = Channels(channel_settings(), services, proxy=proxy_of(proxy_url))
-    channels.address = await services.settings.get(ADDRESS) or "http://127.0.0.1:8321"
+    channels.address = await services.settings.get(ADDRESS_SETTING) or "http://127.0.0.1:8321"
     results = await channels.test(found.addresses)
     session.write_list(results, ("CHANNEL", "ADDRESS", "RESULT"), _test_row, f"{found.owner} has no addresses")
     return ExitCode.SUCCESS if results and all(one.ok for one in results) else ExitCode.FAILED

@@ -78,9 +78,9 @@ async def receiver_add(
 
 async def _webhooks_path(services: Services) -> str:
     """Return the path of all receivers, under the public URL of the server that started last."""
-    from osprotocol._store.callback_urls import ADDRESS
+    from osprotocol._store.callback_urls import ADDRESS_SETTING
 
-    return f"{urlsplit(await services.settings.get(ADDRESS) or '').path}/webhooks"
+    return f"{urlsplit(await services.settings.get(ADDRESS_SETTING) or '').path}/webhooks"
 
 
 def _public_fields(receiver: Receiver) -> dict[str, str | None]:

@@ -8,9 +8,9 @@ from typing import Annotated, Any
 import typer
 
 from osprotocol._client.engine_access import engine_of
-from osprotocol._lifecycle.holds import meant_by
+from osprotocol._lifecycle.holds import request_ids_meant_by
 from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt, open_requests_for
-from osprotocol._lifecycle.votes import ambiguity
+from osprotocol._lifecycle.votes import ambiguous_request_error
 from osprotocol._store.successors import note_from_snapshots
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import facts_in
@@ -215,14 +215,22 @@ async def _with_same_mismatch(client: Client, request: Request) -> list[Request]
 
 
 def _mismatch_of(request: Request) -> tuple[object, ...] | None:
-    from osprotocol._runtime.stored.events import CRASH, RENAME, SKIPPED_ANSWER  # only --alike needs the runtime
+    from osprotocol._runtime.stored.events import (  # only --alike needs the runtime
+        ACCEPTED_CRASH,
+        ACCEPTED_RENAME,
+        SKIPPED_ANSWER,
+    )
 
     details = request.payload if request.kind == "attention" and isinstance(request.payload, dict) else {}
     if details.get("reason") != "mismatch":
         return None
     if "edit" in details:
         return request.workflow, details["edit"]
-    if details.get("accept", {}).get("name") in (CRASH, RENAME, SKIPPED_ANSWER):  # it is not about one call
+    if details.get("accept", {}).get("name") in (
+        ACCEPTED_CRASH,
+        ACCEPTED_RENAME,
+        SKIPPED_ANSWER,
+    ):  # it is not about one call
         return request.workflow, details.get("recorded"), details.get("asked")
     return request.workflow, details.get("key"), details.get("recorded"), details.get("asked")
 
@@ -231,14 +239,14 @@ async def only_open(execution: Execution[Any], kinds: tuple[str, ...], answer: s
     """Return the run's only open request of these kinds. Raise if there is none, or more than one."""
     matching = open_requests_for(execution.requests, kinds)
     if "attention" in kinds:
-        meant = meant_by(answer, {one.id: one.payload for one in matching})
+        meant = request_ids_meant_by(answer, {one.id: one.payload for one in matching})
         matching = [one for one in matching if one.id in meant]
     if not matching:
         error = RequestNotFoundError(execution.id, "", kinds[0])
         error._addition = await note_from_snapshots(engine_of(execution), execution.snapshot)
         raise error
     if len(matching) > 1:
-        raise ambiguity(execution.id, matching, kinds)
+        raise ambiguous_request_error(execution.id, matching, kinds)
     return matching[0]
 
 

@@ -16,7 +16,7 @@ from osprotocol._foundation.tasks import cancel_all
 from osprotocol._terminal.display import log_text, own_title, progress_text
 from osprotocol._terminal.text import real_now
 from osprotocol._text.status import error_line, next_try_of, state_text
-from osprotocol._values.large import WHOLE_BYTES
+from osprotocol._values.large import MAX_INLINE_BYTES
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.live_text import LiveText
 from osprotocol.cli.output import (
@@ -240,7 +240,7 @@ async def _shown_result(session: Session, execution: Execution[Any]) -> tuple[An
     if execution._value is None:
         await execution.result  # raises the reason why the result is missing
     result, large = preview(execution._value)
-    if session.json and large is not None and large.size <= WHOLE_BYTES:
+    if session.json and large is not None and large.size <= MAX_INLINE_BYTES:
         result = await execution.read_value(large)
     return result, large
 

@@ -13,7 +13,7 @@ from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.numbers import AmbiguousError
 from osprotocol._text.refusals import TEXT_IS_TRUE, is_refusal
 from osprotocol._text.status import approvals_of, expiry_verdict, missing_voters, note_of, starters_text, tally
-from osprotocol._values.attachments import attachments_in, described
+from osprotocol._values.attachments import attachments_in, with_documents_described
 from osprotocol._values.schemas.reader import Schema, plain_schema
 from osprotocol.cli.interactive.changes import ask_changes
 from osprotocol.cli.interactive.terminal import Terminal
@@ -197,7 +197,7 @@ def show_payload(payload: Any, request_id: str) -> None:
     """Print a request's payload, indented. One with a list of records is printed whole, and others are truncated."""
     if payload is None:
         return
-    readable = described(payload)
+    readable = with_documents_described(payload)
     if has_records(readable):
         lines = lines_with_tables(readable, width_of(sys.stderr) - len(_MARGIN))
     else:

@@ -8,7 +8,7 @@ from typing import Any
 from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.status import excluded_from, starters_text, vote_word
-from osprotocol._values.attachments import attachments_in, described
+from osprotocol._values.attachments import attachments_in, with_documents_described
 from osprotocol._values.json import encode
 from osprotocol._values.large import preview_of
 from osprotocol.cli.output import Exact, clean, instant, pretty, report_truncation, to_json, write, write_facts
@@ -69,7 +69,7 @@ def _write_who_answered(request: Request) -> None:
 
 
 def _write_payload(heading: str, payload: Any) -> None:
-    readable = described(payload)
+    readable = with_documents_described(payload)
     if has_records(readable):
         write(Exact("\n".join([heading, *lines_with_tables(readable, width_of(sys.stdout))])))
     else:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from osprotocol._text.status import note_of, starters_text
-from osprotocol._values.attachments import attachments_in, described
+from osprotocol._values.attachments import attachments_in, with_documents_described
 from osprotocol._values.schemas.reader import is_text, plain_schema
 from osprotocol.protocol.request import Request
 from osprotocol.server.agents.run_status import text_of
@@ -59,7 +59,7 @@ def asked_with(request: Request, page: str | None) -> str:
 
 
 def _lines(payload: Any) -> str:
-    shown = described(payload)
+    shown = with_documents_described(payload)
     parts = shown.items() if isinstance(shown, dict) else [("", shown)]
     return "\n".join(f"{name}: {text_of(value)}" if name else text_of(value) for name, value in parts)
 

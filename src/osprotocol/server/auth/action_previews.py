@@ -9,7 +9,7 @@ from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs.previews import Fork, read_repeated_sagas, rejection_of
 from osprotocol._lifecycle.commands import ControlCommand
 from osprotocol._lifecycle.state import RunState
-from osprotocol._store.preview import Budget, OverBudgetError, Preview
+from osprotocol._store.preview import OverBudgetError, PreviewTransaction, ReadBudget
 from osprotocol._store.reader import Reader
 from osprotocol._text.retries import RepeatedSagas
 from osprotocol._values.redaction import redact_text
@@ -44,7 +44,7 @@ class ActionPreviews:
     async def verdicts(
         self,
         commands_by_run: Mapping[str, Mapping[K, ControlCommand | Fork]],
-        budget: Budget,
+        budget: ReadBudget,
         known: RunState | None = None,
     ) -> dict[str, Verdict[K]]:
         """Return the verdict on the commands of each run. Each run has the whole budget.
@@ -57,18 +57,22 @@ class ActionPreviews:
 
         def read(reader: Reader) -> list[Verdict[K]]:
             def of_run(run_id: str) -> Verdict[K]:
-                preview, commands = Preview(reader, now, budget), commands_by_run[run_id]
-                run = preview.assume(known) if known is not None and known.id == run_id else preview.find(run_id)
+                preview, commands = PreviewTransaction(reader, now, budget), commands_by_run[run_id]
+                run = preview.use_state(known) if known is not None and known.id == run_id else preview.find(run_id)
                 if run is None:
                     return Verdict(dict.fromkeys(commands, "it was deleted"), [])
                 return self._verdict(preview, run, commands, actor)
 
-            return reader.map(of_run, run_ids)
+            return reader.read_all(of_run, run_ids)
 
         return dict(zip(run_ids, await self._engine.readers.read(read), strict=True)) if run_ids else {}
 
     def _verdict(
-        self, preview: Preview, run: RunState, commands: Mapping[K, ControlCommand | Fork], actor: Acting | None
+        self,
+        preview: PreviewTransaction,
+        run: RunState,
+        commands: Mapping[K, ControlCommand | Fork],
+        actor: Acting | None,
     ) -> Verdict[K]:
         verdict: Verdict[K] = Verdict({}, [])
         for name, command in commands.items():
@@ -79,7 +83,7 @@ class ActionPreviews:
                 verdict.unchecked.append(name)
         return verdict
 
-    def _reason(self, preview: Preview, run_id: str, error: OSProtocolError) -> str:
+    def _reason(self, preview: PreviewTransaction, run_id: str, error: OSProtocolError) -> str:
         """Return an error as a clause after "because", redacted, and without the ids of hidden runs."""
         match error:
             case InvalidTransitionError() if error.run_id == run_id:

@@ -11,8 +11,15 @@ from pydantic import BaseModel
 
 from osprotocol._definition.known_steps import results_of_steps
 from osprotocol._runtime.stored.markers import is_tool_call
-from osprotocol._values.large import text_of
-from osprotocol._values.redaction import MASK, hide, redact, redact_json, redact_text, with_marks
+from osprotocol._values.large import format_placeholder
+from osprotocol._values.redaction import (
+    MASK,
+    mask_declared_secrets,
+    merge_secrets_schemas,
+    redact,
+    redact_json,
+    redact_text,
+)
 from osprotocol.engine import Update
 from osprotocol.protocol._previews import VALUE_FIELDS
 from osprotocol.protocol._wire import Wire
@@ -49,7 +56,7 @@ def _redact_field(value: Any, fully: bool) -> Any:
 
 
 def _hide_marked(holder: Wire, value: Any) -> Any:
-    return hide(value, with_marks(None, *holder._annexes))
+    return mask_declared_secrets(value, merge_secrets_schemas(None, *holder._annexes))
 
 
 def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> Event:
@@ -183,7 +190,9 @@ class _RedactedUpdate(Update):
             schema = _schemas(update.read().workflow)[1]
             preview_value, large = preview(self.result)
             if large is not None:
-                self.result = text_of(large.digest, large.size, redact(preview_value, fully=True, schema=schema))
+                self.result = format_placeholder(
+                    large.digest, large.size, redact(preview_value, fully=True, schema=schema)
+                )
             else:
                 self.result = redact_json(self.result.encode(), fully=True, schema=schema).decode()
         reply = update.reply

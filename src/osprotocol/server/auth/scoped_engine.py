@@ -18,16 +18,16 @@ from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs.request_files import read_file
 from osprotocol._engine.views.checkpoints import ShownCheckpoint, shown_checkpoints
 from osprotocol._engine.views.events import events_with_value
-from osprotocol._engine.views.failures import histogram
+from osprotocol._engine.views.failures import read_histogram
 from osprotocol._engine.views.lookup import find_each, find_run
 from osprotocol._engine.views.outlines import outlines_of, unfinished_children
 from osprotocol._engine.views.parts import PartsReader
 from osprotocol._engine.views.schedule_details import ScheduleDetails, read_schedule_details
-from osprotocol._engine.views.snapshots import StoredUpdate, snapshot_in
-from osprotocol._engine.views.statistics import count, count_owned
+from osprotocol._engine.views.snapshots import StoredUpdate, read_snapshot
+from osprotocol._engine.views.statistics import count_owned, read_statistics
 from osprotocol._engine.views.step_pages import step_page
 from osprotocol._engine.views.stream import StreamReader, as_items, item_of
-from osprotocol._engine.views.worker_details import WorkerDetails, held_run_ids, read_worker_details
+from osprotocol._engine.views.worker_details import WorkerDetails, owned_run_ids, read_worker_details
 from osprotocol._foundation.ids import check_id, check_run_reference, typed_id
 from osprotocol._lifecycle.commands import ControlCommand
 from osprotocol._lifecycle.eligibility import identity
@@ -37,8 +37,8 @@ from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._services.incidents.survey import take_survey
 from osprotocol._store.reader import Reader
 from osprotocol._text.outlines import Outline
-from osprotocol._values.large import WHOLE_BYTES, large_value_in
-from osprotocol._values.redaction import PieceRedactor, has_token, redact, redact_json, redact_text
+from osprotocol._values.large import MAX_INLINE_BYTES, large_value_in
+from osprotocol._values.redaction import StreamRedactor, has_token, redact, redact_json, redact_text
 from osprotocol.engine import Engine, EventHead, Filter, Listener, RequestFilter, Update
 from osprotocol.errors import (
     AmbiguousRunIdError,
@@ -233,7 +233,7 @@ class ScopedEngine:
 
     async def part_batches(self, run_id: str) -> AsyncGenerator[list[Part]]:
         """Yield the parts of each read. Consecutive text parts of a step are redacted as one text."""
-        redactor_by_key: dict[str, PieceRedactor] = {}
+        redactor_by_key: dict[str, StreamRedactor] = {}
         reader = PartsReader(await self._engine.find(run_id), fully=self._fully)
         async with aclosing(self._engine.follow(reader)) as batches:
             async for batch in batches:
@@ -242,7 +242,7 @@ class ScopedEngine:
                     if part.ended:
                         redactor_by_key.pop(part.key, None)
                     elif isinstance(part.data, str):
-                        text = redactor_by_key.setdefault(part.key, PieceRedactor(fully=self._fully)).add(part.data)
+                        text = redactor_by_key.setdefault(part.key, StreamRedactor(fully=self._fully)).add(part.data)
                         visible[at] = visible[at].model_copy(update={"data": text})
                 if visible:
                     yield visible
@@ -285,7 +285,7 @@ class ScopedEngine:
         result = None if update.result is None else large_value_in(update.result)
         is_result = result is not None and result.digest == digest
         if self._fully:
-            if result is None or not is_result or result.size > WHOLE_BYTES:
+            if result is None or not is_result or result.size > MAX_INLINE_BYTES:
                 advice = "viewers can download only results up to 1 MiB; use the role operator, approver or admin"
                 raise NotPermittedError(self._who.name, "download this value", advice)
             data = b"".join([part async for part in self._engine.read_value(update.run_id, digest)])
@@ -354,7 +354,7 @@ class ScopedEngine:
         def read(reader: Reader) -> dict[str, RunSnapshot]:
             found = find_each(reader, run_ids, self._find_visible)
             states = {name: one for name, one in found.items() if isinstance(one, RunState)}
-            return dict(reader.map(lambda name: (name, snapshot_in(reader, states[name])), list(states)))
+            return dict(reader.read_all(lambda name: (name, read_snapshot(reader, states[name])), list(states)))
 
         runs = await self._engine.readers.read(read)
         return {name: redact_model(await self._scope.run(run), fully=self._fully) for name, run in runs.items()}
@@ -419,7 +419,7 @@ class ScopedEngine:
 
     async def runs_of_worker(self, worker_id: str, limit: int) -> tuple[list[RunSnapshot], int]:
         """Return up to `limit` of the visible runs that a worker holds, and how many there are."""
-        run_ids = await self._engine.readers.read(lambda reader: held_run_ids(reader, worker_id, self._who.sees))
+        run_ids = await self._engine.readers.read(lambda reader: owned_run_ids(reader, worker_id, self._who.sees))
         return list((await self.snapshots(run_ids[:limit])).values()), len(run_ids)
 
     async def schedules(self) -> list[ScheduleInfo]:
@@ -463,7 +463,7 @@ class ScopedEngine:
         if self._who.workflows is None:
             return await self._engine.statistics()
         now = self._engine.clock.now()
-        return await self._engine.readers.read(lambda reading: count(reading, now, self._who.workflows))
+        return await self._engine.readers.read(lambda reading: read_statistics(reading, now, self._who.workflows))
 
     async def failures(self, filter: Filter, columns: int) -> Failures:
         """Return the failure statistics of the visible workflows. The engine has already redacted their messages."""
@@ -479,7 +479,9 @@ class ScopedEngine:
         if engine.store.is_local:
             return await asyncio.gather(*(engine.histogram(one, columns) for one in chosen))
         given = columns, engine.store.dialect, engine.clock.now()
-        return await engine.readers.read(lambda reader: reader.map(lambda one: histogram(reader, one, *given), chosen))
+        return await engine.readers.read(
+            lambda reader: reader.read_all(lambda one: read_histogram(reader, one, *given), chosen)
+        )
 
     def _statistics_filter(self, filter: Filter) -> Filter:
         """Validate a filter for statistics, and limit it to the visible workflows.

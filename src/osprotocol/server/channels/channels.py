@@ -11,7 +11,7 @@ from osprotocol._services.accounts.slack import SLACK
 from osprotocol._services.background import RetryLaterError
 from osprotocol._services.notifications.outbox import MAX_LISTED, Digest
 from osprotocol._services.notifications.recipients import PUSH, Kind
-from osprotocol._store.callback_urls import SECRET
+from osprotocol._store.callback_urls import SECRET_SETTING
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.reach import Address, ReachTest
 from osprotocol.server.channels.apprise import AppriseSender
@@ -101,7 +101,7 @@ class Channels:
         device = next((one for one in await self._services.devices.of_user(owner) if one.id == id), None)
         if device is None:
             return None
-        secret, now = await self._services.settings.get(SECRET) or "", self._services.clock.now()
+        secret, now = await self._services.settings.get(SECRET_SETTING) or "", self._services.clock.now()
         result = await push(
             device, message.subject, message.link, secret=secret, address=self.address, now=now, proxy=self._proxy
         )

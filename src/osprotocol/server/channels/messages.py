@@ -23,7 +23,7 @@ from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.format import count, listed
 from osprotocol._text.status import ending, note_of, on_expiry, starters_text, tally
 from osprotocol._values.json import decode
-from osprotocol._values.redaction import redact_text, with_marks
+from osprotocol._values.redaction import merge_secrets_schemas, redact_text
 from osprotocol.protocol.request import Request
 
 _MAX_SUBJECT_CHARACTERS: Final = 100
@@ -337,7 +337,7 @@ def _change_summary(request: RequestState | Request) -> str:
             changes_between(
                 decode(request.payload),
                 decode(request.answer),
-                with_marks(decode(request.schema), request.payload, request.answer),
+                merge_secrets_schemas(decode(request.schema), request.payload, request.answer),
             )
         )
     )

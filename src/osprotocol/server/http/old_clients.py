@@ -24,8 +24,8 @@ from starlette.requests import Request as HttpRequest
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from osprotocol._definition.parameters import Parameters, bare_fields, only_name, other_bare_fields
-from osprotocol._values.large import WHOLE_BYTES
-from osprotocol._values.schemas.reader import branches
+from osprotocol._values.large import MAX_INLINE_BYTES
+from osprotocol._values.schemas.reader import expand_branches
 from osprotocol.errors import (
     CorruptDatabaseError,
     InvalidTransitionError,
@@ -234,7 +234,7 @@ class _Exchange:
         if detail.get("damaged") and detail["status"] == "completed" and self._release == FIRST:
             raise CorruptDatabaseError(f"run {detail['id']}", detail["damaged"])
         large = detail.get("large")
-        if large is None or large["size"] <= WHOLE_BYTES:
+        if large is None or large["size"] <= MAX_INLINE_BYTES:
             return to_json(detail)
         try:
             parts = [part async for part in ScopedState(self._request).engine.read_value(detail["id"], large["digest"])]
@@ -347,5 +347,7 @@ def _as_typed(value: Any, kind: Mapping[str, Any] | None, schema: Mapping[str, A
 
     A float stays as it is and is rejected, because its spelling is lost.
     """
-    types = {str(one.get("type")) for one in branches([kind], schema) if not one.keys() & {"$ref", "anyOf", "format"}}
+    types = {
+        str(one.get("type")) for one in expand_branches([kind], schema) if not one.keys() & {"$ref", "anyOf", "format"}
+    }
     return to_json(value).decode() if isinstance(value, int) and types - {"null"} == {"string"} else value

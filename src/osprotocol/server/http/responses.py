@@ -18,7 +18,7 @@ from starlette.responses import Response, StreamingResponse
 from osprotocol._foundation import limits
 from osprotocol._foundation.encodings import as_utf8
 from osprotocol._values.json import decode
-from osprotocol._values.large import WHOLE_BYTES, has_large_value
+from osprotocol._values.large import MAX_INLINE_BYTES, has_large_value
 from osprotocol._values.notes_field import LIST_FIELD, NOTES, metadata_in, with_notes, without_notes
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import problems_of
@@ -95,7 +95,7 @@ async def detail_of(engine: Engine, update: Update) -> bytes:
     preview_value, reference = preview(update.result) if has_large_value(update.result) else (None, None)
     if reference is not None:
         result, large = to_json(preview_value), json_of(reference)
-        if reference.size <= WHOLE_BYTES:
+        if reference.size <= MAX_INLINE_BYTES:
             try:
                 result = b"".join([part async for part in engine.read_value(update.run_id, reference.digest)])
             except CorruptDatabaseError as damage:

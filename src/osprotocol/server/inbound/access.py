@@ -5,7 +5,7 @@ from __future__ import annotations
 import hmac
 from typing import TYPE_CHECKING
 
-from osprotocol._store.callback_urls import SECRET, token_of
+from osprotocol._store.callback_urls import SECRET_SETTING, token_of
 from osprotocol.errors import ReceiverNotFoundError
 
 if TYPE_CHECKING:
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 async def is_callback_token(services: Services, key: str, name: str, token: str) -> bool:
     """Return whether a step has created the callback URL with this token."""
-    secret = await services.settings.get(SECRET)
+    secret = await services.settings.get(SECRET_SETTING)
     return secret is not None and hmac.compare_digest(token.encode(), token_of(secret, key, name).encode())
 
 

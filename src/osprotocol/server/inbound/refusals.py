@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from osprotocol._foundation.clock import US_PER_S
-from osprotocol._store.tallies import QUIET_US, Tally, add_tallies, merged
+from osprotocol._store.tallies import QUIET_US, Tally, add_tallies, merge_tallies
 from osprotocol.errors import EngineClosedError, EngineError, ReceiverNotFoundError
 
 if TYPE_CHECKING:
@@ -59,7 +59,7 @@ class CountedRefusals:
             _log.warning("receiver %s refused a delivery with %s. 'osp doctor' counts further ones", name, reason)
         if not self._unwritten:
             clock.call_at(now + US_PER_S, self._write)
-        self._unwritten = merged([*self._unwritten, Tally("refused", name, now, now, reason=reason)])
+        self._unwritten = merge_tallies([*self._unwritten, Tally("refused", name, now, now, reason=reason)])
 
     def _write(self) -> None:
         tallies, self._unwritten = self._unwritten, []

@@ -14,13 +14,13 @@ from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, shown_digest
 from osprotocol._lifecycle.eligibility import identity
-from osprotocol._lifecycle.holds import meant_by
+from osprotocol._lifecycle.holds import request_ids_meant_by
 from osprotocol._lifecycle.interrupts import counts_as, is_interrupt, open_requests_for
 from osprotocol._lifecycle.request_checks import approval_request, approval_text, check_config, check_prompt
-from osprotocol._lifecycle.schema import as_shown, problems_of
-from osprotocol._lifecycle.votes import ambiguity, check_not_decided
+from osprotocol._lifecycle.schema import problems_of_schema, without_type_mark
+from osprotocol._lifecycle.votes import ambiguous_request_error, check_not_decided
 from osprotocol._store import successors
-from osprotocol._values.attachments import detach, with_files
+from osprotocol._values.attachments import extract_contents, with_files
 from osprotocol._values.json import encode
 from osprotocol._values.notes_field import with_notes
 from osprotocol._values.problems import find_problem
@@ -173,7 +173,7 @@ async def _answered_on_run(
         try:
             request = await _only_open(here, run_id, kinds, value)
         except successors.REJECTIONS as error:
-            await successors.name_successor(here.unscoped.engine.readers, error)
+            await successors.add_successor_note(here.unscoped.engine.readers, error)
             raise
         return reply(await act(request))
 
@@ -208,10 +208,10 @@ async def _only_open(here: ScopedState, run_id: str, kinds: tuple[str, ...], val
     asked = await _asked(here, run_id, kinds)
     found = open_requests_for(asked, kinds)
     if "attention" in kinds:
-        meant = meant_by(value, {one.id: one.payload for one in found})
+        meant = request_ids_meant_by(value, {one.id: one.payload for one in found})
         found = [one for one in found if one.id in meant]
     if len(found) > 1:
-        raise ambiguity(run_id, found, kinds)
+        raise ambiguous_request_error(run_id, found, kinds)
     if found:
         return found[0]
     status = (await here.engine.get(run_id)).status
@@ -366,7 +366,7 @@ def _gate_payload(payload: Any) -> str | None:
     data, metadata = payload if isinstance(payload, ValueWithMetadata) else (payload, "")
     contents: dict[str, bytes] = {}
     text = approval_text(
-        None if data is None else ValueWithMetadata(detach(data, contents), metadata), "payload", "editable"
+        None if data is None else ValueWithMetadata(extract_contents(data, contents), metadata), "payload", "editable"
     )
     return text and with_files(text, contents)
 
@@ -384,7 +384,7 @@ def _gate_command(body: GateBody) -> c.OpenRequest:
     if body.config is not None or body.payload is not None:
         raise e.InvalidOptionError("kind", "an input takes a schema and timeoutMs, not a config or payload")
     problem = find_problem(body.schema_)
-    problems = (problem,) if problem is not None else problems_of(body.schema_ or {})
+    problems = (problem,) if problem is not None else problems_of_schema(body.schema_ or {})
     if problems:
         raise e.InvalidValueError("schema", problems)
     schema = body.schema_ if body.schema_ is not None else {"type": "string"}
@@ -395,7 +395,7 @@ def _gate_command(body: GateBody) -> c.OpenRequest:
         position=None,
         prompt=body.prompt,
         payload=None,
-        digest=shown_digest(body.prompt, encode(as_shown(schema))),
+        digest=shown_digest(body.prompt, encode(without_type_mark(schema))),
         schema=encode(schema),
         timeout_ms=body.timeout_ms,
     )

@@ -38,11 +38,15 @@ _THREADS = 2
 _BATCHES = (
     *(
         "_foundation.limits.PAGE_SIZE",
-        "_engine.engine._STARTS_AT_ONCE",
-        "_engine.pruning._AT_ONCE",
-        "_store.restore._AT_ONCE",
+        "_engine.engine._STARTS_PER_COMMIT",
+        "_engine.pruning._BATCH_SIZE",
+        "_store.restore._BATCH_SIZE",
     ),
-    *("_engine.runs.admission._AT_ONCE", "_engine.worker.timers._DUE_AT_ONCE", "_engine.worker.versions._AT_ONCE"),
+    *(
+        "_engine.runs.admission._MAX_ADMITTED_PER_COMMIT",
+        "_engine.worker.timers._MAX_BATCH_SIZE",
+        "_engine.worker.versions._BATCH_SIZE",
+    ),
 )
 """The sizes that are made so small that a few runs fill them."""
 _Job = Callable[[Office], Awaitable[object]]
@@ -76,7 +80,7 @@ class Crossing:
         for name in _BATCHES:
             self._patches.enter_context(mock.patch(f"osprotocol.{name}", self._chance.choice((1, 1, 2, 3))))
         self._patches.enter_context(
-            mock.patch("osprotocol._runtime.core.pools.threads.step_threads", partial(min, _THREADS))
+            mock.patch("osprotocol._runtime.core.pools.threads.max_step_threads", partial(min, _THREADS))
         )
         self._code = Code(self.ledger, self._draw)
         self._patches.enter_context(declaring(self._code.quotas_here))

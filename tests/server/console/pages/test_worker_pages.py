@@ -59,7 +59,7 @@ def pass_time(made, **period):
 async def beat(made):
     """Lets the time between two heartbeats of a busy worker pass, which is too short for those of an idle one."""
     pass_time(made, seconds=3)
-    made.client._engine._membership._beat()
+    made.client._engine._membership._send_heartbeat()
     await made.client._engine.writer.drain()
 
 
@@ -124,7 +124,7 @@ async def test_a_capacity_that_is_missing_or_damaged_is_unknown(stored):
     async with world() as made:
         engine, now = made.client._engine, made.client.clock.now()
         engine._membership.stop_checks()
-        key = engine._membership._registered
+        key = engine._membership._registered_key
         await engine.writer.execute(lambda transaction: transaction.execute("touch_worker", key, now, 0, stored))
         assert "capacity unknown" in await listed(made)
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 import osprotocol
-from osprotocol._store.audit import _ACTIONS
+from osprotocol._store.audit import _ACTION_BY_COMMAND
 from osprotocol.protocol.http import AuditEntry
 from osprotocol.server.console.summaries.audit import ACTIONS, Sentence, sentence_of
 from tests.server.console.pages.test_run_page import opened, text_of
@@ -54,7 +54,7 @@ def test_every_action_has_a_sentence() -> None:
     noted = {name for text in sources for name in re.findall(r'\b(?:audit|_change)\([^"\n]*"([a-z]+\.[a-z]+)"', text)}
     noted |= {f"schedule.{verb}" for verb in ("pause", "resume", "delete")} | {"run.retry", "run.fork", "request.open"}
     assert len(noted) > 20
-    assert not (noted | set(_ACTIONS.values())) - ACTIONS
+    assert not (noted | set(_ACTION_BY_COMMAND.values())) - ACTIONS
 
 
 async def test_the_log_names_the_run_and_folds_the_proof() -> None:

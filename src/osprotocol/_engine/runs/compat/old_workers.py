@@ -22,15 +22,17 @@ from osprotocol._values.type_metadata import has_metadata
 from osprotocol.protocol.run import RunOptions
 from osprotocol.workflow import Workflow
 
-_newer_given = attrgetter(*NEWER_OPTIONS)
+_newer_start_options = attrgetter(*NEWER_OPTIONS)
 """Returns the values of the options of a start that release 0.2.0 does not know."""
-_newer_declared = attrgetter(*NEWER_OPTIONS.keys() - {"queue"})  # a workflow's own queue is not stored with its runs
+_newer_declared_options = attrgetter(
+    *NEWER_OPTIONS.keys() - {"queue"}
+)  # a workflow's own queue is not stored with its runs
 
 
 def format_of_start(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> int:
     """Return the lowest format that keeps a new run from workers that would misread its input or ignore an option."""
     format = format_of(data) if has_metadata(data) else FIRST_FORMAT
-    has_newer_option = any(_newer_given(options) + _newer_declared(workflow.options))
+    has_newer_option = any(_newer_start_options(options) + _newer_declared_options(workflow.options))
     if has_newer_option or workflow._keep_ms is not None:
         return max(format, STABLE_REPLAY)
     return format
@@ -42,7 +44,7 @@ def correct_readiness(transaction: Transaction, run: RunState) -> None:
     An older release treats every cancelled run that has yet to clean up as ready.
     """
     transaction.apply(run.key, c.Note("run.status"))  # any event makes `decide` derive the readiness again
-    transaction.keep()
+    transaction.keep_staged()
 
 
 def hold_overlooked_poison(transaction: Transaction, run: RunState) -> bool:
@@ -54,5 +56,5 @@ def hold_overlooked_poison(transaction: Transaction, run: RunState) -> bool:
     if run.deaths < limits.DEATHS_BEFORE_POISON or run.cancel != "none":
         return False
     transaction.apply(run.key, poison_request(transaction.next_request_key(), run.deaths))
-    transaction.keep()
+    transaction.keep_staged()
     return True

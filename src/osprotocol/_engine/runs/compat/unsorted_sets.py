@@ -14,14 +14,14 @@ from osprotocol._definition.parameters import digest_of_input
 from osprotocol._engine.runs import admission
 from osprotocol._lifecycle import commands as c
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.identity.sets import Reordered, former_of, unsorted
+from osprotocol._values.identity.sets import ReorderedJson, call_without_sorting, unsorted_json_of
 from osprotocol.protocol.limit import Limit
 from osprotocol.workflow import Workflow
 
 
 def former_input(data: bytes) -> bytes | None:
     """Return the JSON of the arguments with unsorted sets; None if sorting has changed nothing."""
-    return data.former if type(data) is Reordered else None
+    return data.unsorted_json if type(data) is ReorderedJson else None
 
 
 def former_queue(queue: str, workflow: Workflow[..., Any], data: bytes, limit: Limit) -> str | None:
@@ -31,7 +31,7 @@ def former_queue(queue: str, workflow: Workflow[..., Any], data: bytes, limit: L
     older runs to the new queue.
     """
     may_have_set = "{" in queue
-    return unsorted(admission.queue_of, workflow, former_of(data), limit) if may_have_set else None
+    return call_without_sorting(admission.queue_of, workflow, unsorted_json_of(data), limit) if may_have_set else None
 
 
 def with_queue_in_use(transaction: Transaction, start: c.Start) -> c.Start:

@@ -79,7 +79,7 @@ class Checkpoints:
         # This bypasses the attempt's write buffer, where a failed write would end the attempt and interrupt the step.
         with suppress(EngineClosedError):
             claim.owner.writer.put(FunctionOperation(put, done, is_pure=True))
-        self._journal.write_buffer.end_group()
+        self._journal.write_buffer.close_open_write()
 
     def _mark_run(self) -> None:
         """Journal the marker that makes later passes look for checkpoints of this step.
@@ -102,11 +102,11 @@ class Checkpoints:
 def delete_stored(journal: Journal, step_key: str | None) -> None:
     """Delete the stored checkpoints of the step with the idempotency key `step_key`, or with None those of the run."""
     run_key, epoch = journal.claim.key, journal.claim.epoch
-    journal.write_buffer.transact_aside(lambda transaction: delete_checkpoints(transaction, run_key, epoch, step_key))
+    journal.write_buffer.transact_unseen(lambda transaction: delete_checkpoints(transaction, run_key, epoch, step_key))
 
 
 def delete_leftovers(journal: Journal) -> None:
     """Delete all checkpoints of a run whose chapter has ended, since none of that chapter's steps executes again."""
     markers = journal.history.markers
-    if markers.stored and any(markers.of(SavesCheckpoints)):
+    if markers.stored and any(markers.of_class(SavesCheckpoints)):
         delete_stored(journal, None)

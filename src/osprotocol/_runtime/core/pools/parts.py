@@ -29,7 +29,7 @@ from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._store import expired_parts, kept_parts
 from osprotocol._store.expired_parts import Deletion
-from osprotocol._store.kept_parts import NUMBERS, Segment
+from osprotocol._store.kept_parts import NUMBERS_PER_CLAIM, Segment
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import ErrorLog
@@ -38,23 +38,23 @@ from osprotocol.errors import EngineClosedError
 
 NO_TRY: Final = 2**31 - 1
 """The try number of a reset that belongs to no real try. Readers then discard the parts of the step's last try."""
-_ROUND_S = 0.05
+_MIN_WRITE_PAUSE_S = 0.05
 """The shortest pause between two writes of parts."""
-_FREE = 4
+_PAUSE_PER_WRITE_TIME = 4
 """After a write of parts, the next write waits at least this many times as long as the write took."""
-_BYTES_PER_S = 1_048_576
+_MAX_BYTES_PER_S = 1_048_576
 """The highest rate at which parts are written. If steps send faster, their buffers drop the oldest parts."""
 _BYTES_PER_PART = 100
 """The memory that a part takes besides its JSON."""
 _BYTES_PER_ROW = 160
 """The space that a row takes in the database besides its texts, including its index entry."""
-_DELETION_ROUND_S = 1.0
+_MIN_DELETION_PAUSE_S = 1.0
 """The shortest pause between two rounds of deletions, so that the deletions of many tries share a commit."""
 _COMPACT_AFTER_BYTES, _BYTES_PER_WRITE = 262_144, 2_048
 """A kept stream is compacted when a try ends, or after this many bytes. Each write counts `_BYTES_PER_WRITE` extra."""
 
 
-class Row(NamedTuple):
+class PartsRow(NamedTuple):
     """A row of the table ``parts``: consecutive parts of one try of a step, or a marker.
 
     The query ``add_parts`` depends on the order of the fields, and `epoch` must stay last.
@@ -83,7 +83,7 @@ class Row(NamedTuple):
 
 
 class _StoredRow(NamedTuple):
-    """What a try remembers of a stored `Row`, so that it can delete its oldest rows when it has too many parts."""
+    """What a try remembers of a stored `PartsRow`, so that it can delete its oldest rows when it has too many parts."""
 
     number: int  # of the row's first part, within the run
     parts: int
@@ -122,7 +122,7 @@ class StepParts:
         taken: the value of `sent` at the last `take`.
         is_kept: the run keeps its stream, so the buffer is bounded by `KEPT_STREAM_BYTES` instead.
         history: the latest parts, whether buffered or stored, for sending them again without a withdrawn draft.
-        _waiting: the buffered parts.
+        _buffer: the buffered parts.
         _stored: the try's rows in the store, oldest first.
     """
 
@@ -133,7 +133,7 @@ class StepParts:
         self.is_kept = self.run.workflow._keeps_stream
         self._lock = threading.Lock()
         self._is_over = False
-        self._waiting: deque[bytes] = deque()
+        self._buffer: deque[bytes] = deque()
         self._stored: deque[_StoredRow] = deque()
         self._bytes = self._stored_parts = self._stored_bytes = self.sent = self.taken = 0
         self.history = SentParts()
@@ -144,23 +144,23 @@ class StepParts:
             if self._is_over:
                 return False
             self.history.add(draft, part)
-            self._waiting.append(part)
+            self._buffer.append(part)
             self._bytes += len(part)
             self.sent += 1
             while (
-                self._bytes + len(self._waiting) > limits.KEPT_STREAM_BYTES
+                self._bytes + len(self._buffer) > limits.KEPT_STREAM_BYTES
                 if self.is_kept
-                else _is_too_much(len(self._waiting), self._bytes)
+                else _exceeds_step_limits(len(self._buffer), self._bytes)
             ):
-                self._bytes -= len(self._waiting.popleft())
-            return len(self._waiting) == 1
+                self._bytes -= len(self._buffer.popleft())
+            return len(self._buffer) == 1
 
     def forget(self, draft: object) -> bool:
         """Remove the parts of a draft from `history`. Return whether readers may have received any of them."""
         with self._lock:
             return self.history.forget(draft)
 
-    def again(self) -> StepParts:
+    def copy_for_resend(self) -> StepParts:
         """Return a new buffer that takes over `history`, and holds all its parts for sending again.
 
         The caller must make sure that no part is added meanwhile.
@@ -179,13 +179,13 @@ class StepParts:
         """
         with self._lock:
             self._is_over = self._is_over or is_over
-            taken, self._waiting, self._bytes = list(self._waiting), deque(), 0
+            taken, self._buffer, self._bytes = list(self._buffer), deque(), 0
             self.taken = self.sent
             if is_over:
                 self.history.clear()
             return self.sent - len(taken), taken
 
-    def store(self, number: int, part_count: int, size_bytes: int) -> int | None:
+    def note_stored(self, number: int, part_count: int, size_bytes: int) -> int | None:
         """Note that a row with `part_count` parts, numbered from `number`, is being stored.
 
         Returns:
@@ -195,7 +195,7 @@ class StepParts:
         self._stored.append(_StoredRow(number, part_count, size_bytes))
         self._stored_parts += part_count
         self._stored_bytes += size_bytes
-        while len(self._stored) > 1 and _is_too_much(self._stored_parts, self._stored_bytes):
+        while len(self._stored) > 1 and _exceeds_step_limits(self._stored_parts, self._stored_bytes):
             oldest = self._stored.popleft()
             delete_through = oldest.number
             self._stored_parts -= oldest.parts
@@ -213,19 +213,19 @@ class SentParts(deque[_SentPart]):
     """The latest parts of a try with their drafts, so that the rest can be sent again when a draft is withdrawn.
 
     Attributes:
-        dropped: how many older parts were dropped to stay within `_most_bytes`.
+        dropped: how many older parts were dropped to stay within `_max_bytes`.
     """
 
     dropped = _bytes = 0
-    _most_bytes = limits.PART_BYTES_PER_STEP
+    _max_bytes = limits.PART_BYTES_PER_STEP
 
     def add(self, draft: object, part: bytes) -> None:
         """Append a part, and drop the oldest parts beyond the size limit. The limit rises once the try uses drafts."""
         if draft is not None:
-            self._most_bytes = limits.KEPT_STREAM_BYTES
+            self._max_bytes = limits.KEPT_STREAM_BYTES
         self.append(_SentPart(draft, part))
         self._bytes += len(part) + _BYTES_PER_PART
-        while self._bytes > self._most_bytes:
+        while self._bytes > self._max_bytes:
             self._bytes -= len(self.popleft().json) + _BYTES_PER_PART
             self.dropped += 1
 
@@ -239,7 +239,7 @@ class SentParts(deque[_SentPart]):
         return len(others) < count_before + self.dropped
 
 
-def _is_too_much(part_count: int, size_bytes: int) -> bool:
+def _exceeds_step_limits(part_count: int, size_bytes: int) -> bool:
     return part_count > limits.PARTS_PER_STEP or size_bytes > limits.PART_BYTES_PER_STEP
 
 
@@ -252,11 +252,11 @@ class _EndedTry(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Batch:
-    """The rows that one commit writes and deletes. `began_at` is in seconds on the event loop's clock."""
+class _PartsBatch:
+    """The rows that one commit writes and deletes. `began_s` is in seconds on the event loop's clock."""
 
-    began_at: float
-    rows: list[Row] = field(default_factory=list)
+    began_s: float
+    rows: list[PartsRow] = field(default_factory=list)
     deletions: list[Deletion] = field(default_factory=list)
 
     def write(self, transaction: Transaction) -> None:
@@ -266,10 +266,10 @@ class _Batch:
                 "add_parts", encode([(*row[:-1], _event_before(transaction, row)) for row in self.rows])
             )
         if self.deletions:
-            expired_parts.delete(transaction, self.deletions)
+            expired_parts.delete_parts(transaction, self.deletions)
 
 
-def _event_before(transaction: Transaction, row: Row) -> int | None:
+def _event_before(transaction: Transaction, row: PartsRow) -> int | None:
     """Return the number of the journal event that a row follows in its run's stream.
 
     Return None if the row is not part of the stream, because the run keeps its stream or has left this worker.
@@ -279,21 +279,21 @@ def _event_before(transaction: Transaction, row: Row) -> int | None:
     return state.event if state.is_owned(row.epoch) else None
 
 
-def _allot(next_by_run: WeakKeyDictionary[Claim, int], run: Claim, count: int) -> int:
+def _allocate_numbers(next_by_run: WeakKeyDictionary[Claim, int], run: Claim, count: int) -> int:
     """Allocate the next `count` part numbers of a run, and return the first."""
     # Each epoch has its own range of numbers, so that later claims sort later. A warm attempt gets a new epoch while it
     # stays in memory, and then jumps to the new range.
-    number = max(next_by_run.get(run, 0), run.epoch * NUMBERS)
+    number = max(next_by_run.get(run, 0), run.epoch * NUMBERS_PER_CLAIM)
     next_by_run[run] = number + count
     return number
 
 
-def _in_rows(parts: list[bytes]) -> Iterator[list[bytes]]:
+def _split_into_rows(parts: list[bytes]) -> Iterator[list[bytes]]:
     """Split parts into rows that are small enough to be read at once, and dropped one by one."""
     start = size = 0
     for end, part in enumerate(parts, 1):
         size += len(part) + 1
-        if size >= kept_parts.ROW_BYTES or end - start == limits.PARTS_PER_STEP or end == len(parts):
+        if size >= kept_parts.MAX_ROW_BYTES or end - start == limits.PARTS_PER_STEP or end == len(parts):
             yield parts[start:end]
             start, size = end, 0
 
@@ -307,12 +307,12 @@ class LiveParts:
         run_by_wakeup: the wakeup event of each reader in this process, with the key of the run that it follows. The
             event is set when more parts of that run are stored.
         ended: the tries whose end markers have yet to be stored, by run key and position.
-        _next: the next part number of each run in ``parts``.
-        _next_kept: the same for ``kept_parts``.
-        _uncompacted: the bytes added to each kept stream since its last compaction.
-        _sending: the buffers that have parts to write, as an ordered set.
-        _storing: the timer for the next write.
-        _free_at: the earliest time for the next write, on the event loop's clock.
+        _next_number_by_run: the next part number of each run in ``parts``.
+        _next_kept_number_by_run: the same for ``kept_parts``.
+        _uncompacted_bytes_by_run: the bytes added to each kept stream since its last compaction.
+        _pending_buffers: the buffers that have parts to write, as an ordered set.
+        _write_timer: the timer for the next write.
+        _next_write_s: the earliest time for the next write, on the event loop's clock.
         _batch: the newest batch. It can be extended while the writer is still in the round `_round`.
         _in_flight: how many batches are queued or being committed.
         _expiring: the ended tries whose rows are still stored, oldest first.
@@ -322,13 +322,13 @@ class LiveParts:
         self._writer = writer
         self._loop = asyncio.get_running_loop()
         self.run_by_wakeup: dict[asyncio.Event, int] = {}
-        self._next: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
-        self._next_kept: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
-        self._uncompacted: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
-        self._sending: dict[StepParts, None] = {}
-        self._storing: asyncio.TimerHandle | None = None
-        self._free_at = 0.0
-        self._batch: _Batch | None = None
+        self._next_number_by_run: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
+        self._next_kept_number_by_run: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
+        self._uncompacted_bytes_by_run: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
+        self._pending_buffers: dict[StepParts, None] = {}
+        self._write_timer: asyncio.TimerHandle | None = None
+        self._next_write_s = 0.0
+        self._batch: _PartsBatch | None = None
         self._round = self._in_flight = 0
         self.ended: dict[tuple[int, str], StepParts] = {}
         self._expiring: deque[_EndedTry] = deque()
@@ -344,19 +344,19 @@ class LiveParts:
         if step.attempt > 1 or step.run.epoch > 1:
             self._keep(step, [_RESET])
 
-    def wait(self, step: StepParts) -> None:
+    def schedule_write(self, step: StepParts) -> None:
         """Schedule a write of a running step's buffered parts."""
-        self._sending[step] = None
+        self._pending_buffers[step] = None
         self._store_soon()
 
     def _store_soon(self) -> None:
-        if self._sending and self._storing is None and not self._in_flight:
-            wait_s = max(0.0, self._free_at - loop_s(self._loop))
-            self._storing = self._loop.call_later(wait_s, self._store)
+        if self._pending_buffers and self._write_timer is None and not self._in_flight:
+            wait_s = max(0.0, self._next_write_s - loop_s(self._loop))
+            self._write_timer = self._loop.call_later(wait_s, self._store)
 
     def _store(self) -> None:
-        self._storing = None
-        steps, self._sending = self._sending, {}
+        self._write_timer = None
+        steps, self._pending_buffers = self._pending_buffers, {}
         for step in steps:
             with self._errors.guard(f"cannot store what step {step.name} sends"):
                 self._take(step)
@@ -365,24 +365,24 @@ class LiveParts:
         """Move the buffered parts of a try into the next batch, and into the kept stream if the run has one."""
         # Store the end marker of an earlier try first. After these parts, it would end this try.
         if (step.run.key, step.position) in self.ended:
-            self.store_endings()
+            self.store_end_markers()
         taken_before = step.taken
         sent_before, parts = step.take(is_over=is_over)
         if sent_before > taken_before:  # the buffer has dropped parts; a skipped number shows readers the gap
-            _allot(self._next_kept if step.is_kept else self._next, step.run, 1)
+            _allocate_numbers(self._next_kept_number_by_run if step.is_kept else self._next_number_by_run, step.run, 1)
         kept_contents: list[_SegmentContent] = []
-        for row_parts in _in_rows(parts) if step.is_kept else filter(None, [parts]):
+        for row_parts in _split_into_rows(parts) if step.is_kept else filter(None, [parts]):
             data = b"[%b]" % b",".join(row_parts)
             batch, row = self._next_batch(), self._row(step, sent_before, len(row_parts), data.decode())
             batch.rows.append(row)
             kept_contents.append(_SegmentContent(len(row_parts), row.data))
             sent_before += len(row_parts)
-            delete_through = step.store(row.number, len(row_parts), len(data))
+            delete_through = step.note_stored(row.number, len(row_parts), len(data))
             if delete_through is not None:
                 batch.deletions.append(Deletion(row.run, row.position, delete_through))
         if step.is_kept and (kept_contents or is_over):
             self._keep(step, [*kept_contents, _END] if is_over else kept_contents)
-        step.write_buffer.end_group()
+        step.write_buffer.close_open_write()
 
     def _keep(self, step: StepParts, contents: list[_SegmentContent]) -> None:
         """Append segments to a run's kept stream.
@@ -392,12 +392,12 @@ class LiveParts:
         """
         run, segments = step.run, list[Segment]()
         for count, data in contents:
-            first, chapter = _allot(self._next_kept, run, count), step.chapter
+            first, chapter = _allocate_numbers(self._next_kept_number_by_run, run, count), step.chapter
             segments.append(Segment(first, first + count - 1, 0, chapter, step.position, step.name, step.attempt, data))
-        uncompacted_bytes = self._uncompacted.get(run, _COMPACT_AFTER_BYTES) + _BYTES_PER_WRITE
+        uncompacted_bytes = self._uncompacted_bytes_by_run.get(run, _COMPACT_AFTER_BYTES) + _BYTES_PER_WRITE
         uncompacted_bytes += sum(len(segment.data or "") for segment in segments)
         compacts = segments[-1].data is None or uncompacted_bytes > _COMPACT_AFTER_BYTES
-        self._uncompacted[run] = 0 if compacts else uncompacted_bytes
+        self._uncompacted_bytes_by_run[run] = 0 if compacts else uncompacted_bytes
 
         def done(operation: Operation) -> None:
             if operation.error is not None:
@@ -408,23 +408,23 @@ class LiveParts:
             write = partial(kept_parts.append, key=run.key, epoch=run.epoch, segments=segments, compacts=compacts)
             step.write_buffer.transact(write, done)
 
-    def _row(self, step: StepParts, sent_before: int, part_count: int, data: str | None) -> Row:
+    def _row(self, step: StepParts, sent_before: int, part_count: int, data: str | None) -> PartsRow:
         """Return a row for the next `part_count` parts of a try, and allocate their numbers. A marker counts as one."""
         run = step.run
-        number = _allot(self._next, run, part_count)
+        number = _allocate_numbers(self._next_number_by_run, run, part_count)
         epoch = None if step.is_kept else run.epoch
-        return Row(run.key, number, step.position, step.name, step.attempt, sent_before, data, step.chapter, epoch)
+        return PartsRow(run.key, number, step.position, step.name, step.attempt, sent_before, data, step.chapter, epoch)
 
     def end(self, step: StepParts) -> None:
         """End a try: store its last parts before its outcome, and its end marker after the outcome."""
-        self._sending.pop(step, None)
+        self._pending_buffers.pop(step, None)
         if step.run.is_over:  # no end marker is needed: readers see that the run has left this worker
             step.take(is_over=True)
             self._schedule_deletion(step, self._row(step, 0, 1, None))
             return
         self._take(step, is_over=True)
         if not self.ended:
-            self._loop.call_soon(self.store_endings)
+            self._loop.call_soon(self.store_end_markers)
         self.ended[step.run.key, step.position] = step
 
     def discard(self, step: StepParts, *, is_replaced: bool = False) -> None:
@@ -441,9 +441,9 @@ class LiveParts:
         else:
             self._next_batch().rows.append(self._row(reset, 0, 1, "[]"))  # deleted with the end marker that follows
         if is_replaced:
-            self.store_endings()
+            self.store_end_markers()
 
-    def store_endings(self) -> None:
+    def store_end_markers(self) -> None:
         """Store the pending end markers.
 
         They must precede the end of the run, because a reader that redacts secrets holds back the last text of a try
@@ -452,12 +452,12 @@ class LiveParts:
         self._batch = None  # start a new batch, since the current one may be queued before the steps' outcomes
         ended, self.ended = self.ended, {}
         for step in ended.values():
-            step.write_buffer.end_group()
+            step.write_buffer.close_open_write()
             row = self._row(step, step.sent, 1, None)
             self._next_batch().rows.append(row)
             self._schedule_deletion(step, row)
 
-    def _schedule_deletion(self, step: StepParts, last: Row) -> None:
+    def _schedule_deletion(self, step: StepParts, last: PartsRow) -> None:
         """Schedule the deletion of a try's rows, up to `last`, for when readers have had time to read them.
 
         The rows of the oldest tries are deleted sooner if all ended tries together exceed `ENDED_PART_BYTES`.
@@ -477,7 +477,7 @@ class LiveParts:
         while self._expiring and self._expiring[0].ended_s <= cutoff_s:
             self._delete_oldest()
         if self._expiring:
-            wait_s = max(self._expiring[0].ended_s - cutoff_s, _DELETION_ROUND_S)
+            wait_s = max(self._expiring[0].ended_s - cutoff_s, _MIN_DELETION_PAUSE_S)
             self._deletion_timer = self._loop.call_later(wait_s, self._delete_expired)
 
     def _delete_oldest(self) -> None:
@@ -490,26 +490,28 @@ class LiveParts:
 
         The remaining rows stay for their readers, and another worker deletes them.
         """
-        self.store_endings()
+        self.store_end_markers()
         if self._deletion_timer is not None:
             self._deletion_timer.cancel()
 
-    def _next_batch(self) -> _Batch:
+    def _next_batch(self) -> _PartsBatch:
         """Return the batch of the next commit, queueing a new batch if the last one can no longer be extended."""
         if self._batch is None or self._round != self._writer.round:
-            batch = self._batch = _Batch(loop_s(self._loop))
+            batch = self._batch = _PartsBatch(loop_s(self._loop))
             self._round = self._writer.round
             with suppress(EngineClosedError):
-                self._writer.put(FunctionOperation(batch.write, partial(self._written, batch)))
+                self._writer.put(FunctionOperation(batch.write, partial(self._on_written, batch)))
                 self._in_flight += 1
         return self._batch
 
-    def _written(self, batch: _Batch, operation: Operation) -> None:
+    def _on_written(self, batch: _PartsBatch, operation: Operation) -> None:
         """After the commit of a batch, schedule the next write and wake the readers. A failed write is not repeated."""
         self._in_flight -= 1
         now, size = loop_s(self._loop), sum(len(row.data or "") for row in batch.rows)
         if size:
-            self._free_at = now + max(_ROUND_S, _FREE * (now - batch.began_at), size / _BYTES_PER_S)
+            self._next_write_s = now + max(
+                _MIN_WRITE_PAUSE_S, _PAUSE_PER_WRITE_TIME * (now - batch.began_s), size / _MAX_BYTES_PER_S
+            )
         self._store_soon()
         self._wake({row.run for row in batch.rows})
 

@@ -1,7 +1,8 @@
 """`StepProcesses`: the pool of processes in which a worker executes steps with ``process=True``.
 
 The pool has up to one process for each core, and starts them on demand. Unlike a `ProcessPoolExecutor`, it can kill a
-single call, together with everything that the call has started. A `Session` is the worker's handle on one process.
+single call, together with everything that the call has started. A `ProcessSession` is the worker's handle on one
+process.
 
 A process ends in one of two ways. It is *retired* when it has no call: it exits normally, and is killed only if that
 takes too long. Or it is *stopped* or killed during a call, whose outcome then does not count.
@@ -27,11 +28,11 @@ from osprotocol._runtime.core.start_barrier import StartBarrier
 if TYPE_CHECKING:
     from osprotocol._client.current import Target
     from osprotocol._runtime.core.branches import Branch
-    from osprotocol._runtime.core.pools.session import Session
+    from osprotocol._runtime.core.pools.session import ProcessSession
 
-_KILL_S = 2.0
+_KILL_TIMEOUT_S = 2.0
 """How long the event loop blocks for killed processes. A process that is stuck in the kernel runs no more code."""
-_LEAST_EXIT_S, _MOST_EXIT_S = 1.0, 30.0
+_MIN_EXIT_S, _MAX_EXIT_S = 1.0, 30.0
 """Within these bounds, a retired process gets the worker's grace period for its `atexit` functions and threads."""
 _CPU_QUOTA = Path("/sys/fs/cgroup/cpu.max")
 _log = logging.getLogger("osprotocol")
@@ -55,52 +56,54 @@ class StepProcesses:
 
     Attributes:
         slots: a step holds a slot from before it takes a process until that process is idle or dead.
-        busy: the processes that are taken, by the branch whose step has taken them.
+        session_by_branch: the processes that are taken, by the branch whose step has taken them.
         target: the worker's database, which is passed to the processes.
-        recycle: the number of calls after which a process is replaced; None for never.
+        max_calls_per_process: the number of calls after which a process is replaced; None for never.
         grace_s: the worker's grace period for a shutdown.
         is_sure_of_no_sigterm: returns True if the worker has received no SIGTERM, and would have noticed one at once.
     """
 
     def __init__(self) -> None:
         self.slots = Slots(count_cores())
-        self.busy: dict[Branch, Session] = {}
+        self.session_by_branch: dict[Branch, ProcessSession] = {}
         self.target: Target | None = None
-        self.recycle: int | None = None
+        self.max_calls_per_process: int | None = None
         self.grace_s = 0.0
         self.is_sure_of_no_sigterm: Callable[[], bool] = lambda: False
         self._is_draining = False
-        self._idle: list[Session] = []
-        self._retired: list[Session] = []
+        self._idle: list[ProcessSession] = []
+        self._retired: list[ProcessSession] = []
 
     @property
     def is_starting(self) -> bool:
         """Whether some step has taken a process in which its function has not begun yet."""
-        return any(not session.has_begun for session in self.busy.values())
+        return any(not session.has_begun for session in self.session_by_branch.values())
 
-    def take(self, branch: Branch) -> Session:
+    def take(self, branch: Branch) -> ProcessSession:
         """Return the process that a branch has already taken, or the most recently used idle process, or a new one."""
-        from osprotocol._runtime.core.pools.session import Session  # most workers never need it
+        from osprotocol._runtime.core.pools.session import ProcessSession  # most workers never need it
 
-        if branch not in self.busy:
-            self.busy[branch] = self._idle.pop() if self._idle else Session(self.target, self._on_sigterm)
-        return self.busy[branch]
+        if branch not in self.session_by_branch:
+            self.session_by_branch[branch] = (
+                self._idle.pop() if self._idle else ProcessSession(self.target, self._on_sigterm)
+            )
+        return self.session_by_branch[branch]
 
     def release(self, branch: Branch) -> None:
         """Return a branch's process to the pool after its call, or close the process if it must not be reused."""
-        session = self.busy.pop(branch)
+        session = self.session_by_branch.pop(branch)
         if session.is_stopped or session.process.ended.done():
             session.process.close()
-        elif session.calls == self.recycle or session.has_sigterm or self._is_draining:
+        elif session.call_count == self.max_calls_per_process or session.has_sigterm or self._is_draining:
             self._retire(session)
         else:
             self._idle.append(session)
 
-    def _retire(self, session: Session) -> None:
+    def _retire(self, session: ProcessSession) -> None:
         """Let a process exit in the usual way, and kill it if that takes too long."""
-        exit_s = min(max(self.grace_s, _LEAST_EXIT_S), _MOST_EXIT_S)
+        exit_s = min(max(self.grace_s, _MIN_EXIT_S), _MAX_EXIT_S)
         session.process.close()
-        session.process.unless_ended_after(exit_s, partial(_kill_overdue, session))
+        session.process.call_later_if_alive(exit_s, partial(_kill_overdue, session))
         self._retired = [session, *(other for other in self._retired if not other.process.ended.done())]
 
     def drain(self) -> None:
@@ -109,7 +112,7 @@ class StepProcesses:
         while self._idle:
             self._retire(self._idle.pop())
 
-    def _on_sigterm(self, session: Session) -> None:
+    def _on_sigterm(self, session: ProcessSession) -> None:
         """Terminate a step process that has received a SIGTERM, if the signal was meant for that process alone.
 
         A step process survives its first SIGTERM, because a deploy may send one to every process, and the worker's
@@ -125,7 +128,7 @@ class StepProcesses:
         # however long that thread was blocked.
         asyncio.get_running_loop().call_later(STOP_NOTICE_S, self._terminate_if_alone, session)
 
-    def _terminate_if_alone(self, session: Session) -> None:
+    def _terminate_if_alone(self, session: ProcessSession) -> None:
         if self.is_sure_of_no_sigterm():
             session.process.terminate()
 
@@ -148,8 +151,8 @@ class StepProcesses:
         if exits:
             await asyncio.wait(exits, timeout=timeout_s)
 
-    def _sessions_of(self, tasks: Container[object]) -> list[Session]:
-        return [session for branch, session in self.busy.items() if branch.task in tasks]
+    def _sessions_of(self, tasks: Container[object]) -> list[ProcessSession]:
+        return [session for branch, session in self.session_by_branch.items() if branch.task in tasks]
 
     def kill_steps(self, tasks: Container[object]) -> None:
         """Kill the processes of the steps that these asyncio tasks execute, and block until the processes are dead."""
@@ -157,7 +160,7 @@ class StepProcesses:
 
     def stop_losers(self) -> None:
         """Stop the processes of the steps that have lost a race."""
-        for branch, session in self.busy.items():
+        for branch, session in self.session_by_branch.items():
             if branch.has_lost:
                 session.stop()
 
@@ -171,17 +174,17 @@ class StepProcesses:
         self.drain()
         exiting, self._retired = self._retired, []
         try:
-            _kill(list(self.busy.values()))
+            _kill(list(self.session_by_branch.values()))
             if exiting and left_s is not None:
                 exits = [asyncio.wrap_future(session.process.ended) for session in exiting]
-                await asyncio.wait(exits, timeout=max(left_s, _LEAST_EXIT_S))
+                await asyncio.wait(exits, timeout=max(left_s, _MIN_EXIT_S))
                 for session in exiting:
                     _kill_overdue(session)
         finally:
             _kill(exiting)
 
 
-def _kill_overdue(session: Session) -> None:
+def _kill_overdue(session: ProcessSession) -> None:
     """Kill a retired process that has not exited in time, and log a warning. This may be called from any thread."""
     if session.is_stopped or session.process.ended.done():
         return
@@ -190,13 +193,13 @@ def _kill_overdue(session: Session) -> None:
         "step process %d was killed, because its atexit functions or threads outlasted the time to exit; "
         "allow up to %g s with --grace or connect(grace=...)",
         session.process.pid,
-        _MOST_EXIT_S,
+        _MAX_EXIT_S,
     )
 
 
-def _kill(sessions: list[Session]) -> None:
-    """Kill processes, and block until they are dead, but no longer than `_KILL_S`."""
+def _kill(sessions: list[ProcessSession]) -> None:
+    """Kill processes, and block until they are dead, but no longer than `_KILL_TIMEOUT_S`."""
     for session in sessions:
         session.kill()
     if sessions:
-        concurrent.futures.wait([session.process.ended for session in sessions], _KILL_S)
+        concurrent.futures.wait([session.process.ended for session in sessions], _KILL_TIMEOUT_S)

@@ -29,13 +29,13 @@ from osprotocol._foundation.clock import US_PER_S, Clock, to_iso
 from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._lifecycle.spending import SPENT, amounts
+from osprotocol._lifecycle.spending import SPENT, spending_data
 from osprotocol._runtime.checkpoint_checks import (
     check_may_use_checkpoint,
     check_no_open_transaction,
     conflict_with_checkpoints,
     dump_checkpoint,
-    stopped_try,
+    stopped_try_error,
 )
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.claim import Claim, StepRef
@@ -44,7 +44,7 @@ from osprotocol._runtime.core.map_progress import Progress
 from osprotocol._runtime.core.pools.checkpoints import Checkpoints
 from osprotocol._runtime.core.pools.parts import LiveParts, StepParts
 from osprotocol._runtime.core.pools.slots import Slots
-from osprotocol._runtime.replay.interruptions import RunningCall, digest_for
+from osprotocol._runtime.replay.interruptions import RunningCall, running_steps_digest
 from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._store import callback_urls
 from osprotocol._store.transaction import FunctionOperation, Transaction
@@ -61,24 +61,24 @@ from osprotocol.workflow import StepDefinition
 
 _CHECK_INTERVAL_S = 0.5
 """How often checkpoints are stored and long steps are recorded."""
-_LONG_US = US_PER_S // 2
+_LONG_STEP_US = US_PER_S // 2
 """A step that has been executing for this long is recorded as running."""
-_SHARE = 200
+_PROGRESS_INTERVAL_DIVISOR = 200
 """A run's progress events are at least 1/200 of its oldest step's running time apart, which bounds their number."""
-_STEPS_PER_EVENT = 100
+_MAX_STEPS_PER_EVENT = 100
 _LOOP_TIMEOUT_S = 10.0
 """How long a step's thread waits for the event loop, which may be about to end."""
-_ending = threading.Lock()
+_end_lock = threading.Lock()
 """Held while a try ends, and while a thread adds spending or a checkpoint, so that the end cannot miss either."""
 
 
 _UNRECORDED = Progress(-1)
 """The `recorded_progress` of a step that the journal does not have as running. It differs from any real progress."""
-_sending = threading.RLock()
+_parts_lock = threading.RLock()
 """Held while any thread adds parts to a step's buffer, or replaces the buffer."""
 
 
-class Described(Protocol):
+class ExecutingCall(Protocol):
     """What a running step needs of its `StepCall`, which is defined in a layer above this module."""
 
     definition: StepDefinition
@@ -157,12 +157,12 @@ class RunningStep(CurrentStep):
         is_stopped: `stop` has been called.
         _cancelled: the stop signal, which is created on first use.
         _is_over: the try has ended, although an abandoned thread may still be executing the function.
-        _is_left: the run is about to leave the worker, so no further checkpoint is accepted.
+        _is_run_leaving: the run is about to leave the worker, so no further checkpoint is accepted.
         _is_reporting: a call of `_report_to_run` is scheduled on the event loop.
     """
 
     _cancelled: _StopSignal | None = None
-    _has_warned_of_direct_call = _is_left = False
+    _has_warned_of_direct_call = _is_run_leaving = False
     active_at = 0
     exits_after_saves: int | None = None
     """Set by `testing.verify`. The process of the step exits once it has saved this many checkpoints."""
@@ -176,14 +176,14 @@ class RunningStep(CurrentStep):
         ref: StepRef,
         attempt: int,
         started_at: int,
-        described: Described,
+        described: ExecutingCall,
         call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]],
         slots: Slots | None,
     ) -> None:
         self._steps, self.journal, self.run = steps, journal, journal.claim
         self.name, self.position = self.ref = ref
         self.title, self.call, self.slots = described.title, call, slots
-        self._described = described
+        self._step_call = described
         self._find_key: Callable[[], str] | None = None
         self.attempt = attempt
         self.started_at = started_at
@@ -217,7 +217,7 @@ class RunningStep(CurrentStep):
     def idempotency_key(self) -> str:
         if self._find_key is not None:
             return self._find_key()
-        return self._described.idempotency_key
+        return self._step_call.idempotency_key
 
     @property
     def cancelled(self) -> threading.Event:
@@ -287,7 +287,7 @@ class RunningStep(CurrentStep):
 
         That is likely a mistake in a function without `@step`, as in ``ctx.step(lambda: charge(order))``.
         """
-        is_wrapper = self._described.definition.marked is None  # a decorated step has chosen its own options
+        is_wrapper = self._step_call.definition.marked is None  # a decorated step has chosen its own options
         return is_wrapper and not self._has_warned_of_direct_call
 
     def watch_limited_calls(self, guard: Callable[[str, Limit], None]) -> None:
@@ -299,7 +299,7 @@ class RunningStep(CurrentStep):
         if self.on_limited_call is not None:
             self.on_limited_call(name, limit)
             return
-        definition = self._described.definition
+        definition = self._step_call.definition
         has_same_limit = definition.options.limit is not None and definition.options.limit.name == limit.name
         is_wrapper = definition.marked is None  # `_note_direct_call` warns a wrapper of all lost options
         if not (has_same_limit or is_wrapper or self._has_warned_of_direct_call):
@@ -318,7 +318,7 @@ class RunningStep(CurrentStep):
             self.awaited.pop(run_id, None)
 
     def callback_url(self, name: str) -> str:
-        worker, key, name = self.run.owner, self.run.state.root_of_keys, check_name(name, "message name")
+        worker, key, name = self.run.owner, self.run.state.key_root_id, check_name(name, "message name")
         url: Future[str] = Future()
 
         def read() -> None:
@@ -338,13 +338,13 @@ class RunningStep(CurrentStep):
     @property
     def checkpoint_json(self) -> str | None:
         """The JSON of the step's checkpoint; None if it has no checkpoint."""
-        checkpoints = self._described.checkpoints
+        checkpoints = self._step_call.checkpoints
         return None if checkpoints is None else checkpoints.get(self._call_key)
 
     @property
     def checkpoint_conflict(self) -> str | None:
         """Why the step's options rule out checkpoints; None if they do not."""
-        return conflict_with_checkpoints(self._described.definition.options)
+        return conflict_with_checkpoints(self._step_call.definition.options)
 
     @property
     def _call_key(self) -> str:
@@ -356,7 +356,7 @@ class RunningStep(CurrentStep):
         check_no_open_transaction(self.name)
         json = dump_checkpoint(self.name, value)
         if self._may_have_caught_stop() or not self.keep_checkpoint(json):
-            raise stopped_try(self.name)
+            raise stopped_try_error(self.name)
 
     def _may_have_caught_stop(self) -> bool:
         """Return whether the function has been interrupted, and so must not save another checkpoint.
@@ -364,7 +364,7 @@ class RunningStep(CurrentStep):
         A loop that catches errors for each item may have caught the interruption and skipped an item. A checkpoint
         saved after that would make the next try skip the item too.
         """
-        branch = self._described.branch
+        branch = self._step_call.branch
         has_run_cancel = self.run.state.cancel == "cancelling" and branch.has_pending_cancel
         return has_run_cancel or branch.is_withdrawn or threading.Event.is_set(self.cancelled)
 
@@ -374,10 +374,10 @@ class RunningStep(CurrentStep):
         Return False, without saving, if the try is over. The checkpoint then belongs to the next try.
         """
         call_key = self._call_key
-        with _ending:
-            if self._is_over or self._is_left or self.run.is_over:
+        with _end_lock:
+            if self._is_over or self._is_run_leaving or self.run.is_over:
                 return False
-            (self._described.checkpoints or self._described.begin_checkpoints({})).save(call_key, json)
+            (self._step_call.checkpoints or self._step_call.begin_checkpoints({})).save(call_key, json)
         self.active_at = self.run.owner.clock.now()
         return True
 
@@ -387,13 +387,13 @@ class RunningStep(CurrentStep):
 
     def store_checkpoint(self) -> None:
         """Write the step's checkpoint to the store, if it has changed."""
-        if self._described.checkpoints is not None:
-            self._described.checkpoints.store()
+        if self._step_call.checkpoints is not None:
+            self._step_call.checkpoints.store()
 
     def leave(self) -> None:
         """Write the step's last checkpoint and accept no more, because the run is about to leave the worker."""
-        with _ending:
-            self._is_left = True
+        with _end_lock:
+            self._is_run_leaving = True
         self.store_checkpoint()
 
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
@@ -419,7 +419,7 @@ class RunningStep(CurrentStep):
 
     def add_spent(self, usd_parts: int, tokens: int) -> None:
         """Add spending that has already been validated, from any thread. `usd_parts` is in billionths of a dollar."""
-        with _ending:
+        with _end_lock:
             if not self._is_over:
                 self._spent = _Spent(self._spent.usd_parts + usd_parts, self._spent.tokens + tokens)
                 return
@@ -434,45 +434,45 @@ class RunningStep(CurrentStep):
         del self._steps.steps[self]
         if self.parts is not None:
             (self._steps.parts.discard if has_failed else self._steps.parts.end)(self.parts)
-        with _ending:
+        with _end_lock:
             self._is_over = True
         if self._spent == _NOTHING_SPENT:
             return
         if self.run.is_over:
             self._record_late(self._spent)
         else:
-            value = encode(amounts(*self._spent))
+            value = encode(spending_data(*self._spent))
             self.journal.record(c.Entry(SPENT, self.position, self.name, None, None, value), is_seen=False)
 
     def _record_late(self, spent: _Spent) -> None:
         """Record spending after the try or its claim has ended. A `Note` is accepted whichever worker owns the run."""
-        key, note = self.run.key, c.Note(SPENT, encode(amounts(*spent)), self.position, self.name)
-        self.run.owner.writer.put_quietly(lambda transaction: transaction.apply(key, note))
+        key, note = self.run.key, c.Note(SPENT, encode(spending_data(*spent)), self.position, self.name)
+        self.run.owner.writer.execute_nowait(lambda transaction: transaction.apply(key, note))
 
     def send(self, data: Any) -> None:
         self.send_part(dump_untyped(data, f"the data that step {self.name!r} sends", "shown").encode())
 
     def send_part(self, part: bytes, draft: object = None) -> None:
         """Stream JSON that has already been validated, from any thread. With a `draft`, `withdraw` can take it back."""
-        with _sending:
+        with _parts_lock:
             self.parts = self.parts or StepParts(self.journal, *self.ref, self.attempt)
             is_first = self.parts.add(part, draft)
         if is_first:
-            self.run.owner.on_loop(self._steps.send, self)
+            self.run.owner.on_loop(self._steps.schedule_parts, self)
 
     def withdraw(self, draft: object) -> None:
         """Withdraw the parts of a draft. Readers discard all parts of the step, and receive the rest again."""
-        with _sending:
+        with _parts_lock:
             if self.parts is not None and self.parts.forget(draft):
                 self.run.owner.on_loop(self._send_again)
 
     def _send_again(self) -> None:
         """Make readers discard the step's parts, and send again those that have not been withdrawn."""
         if self.parts is not None and not self._is_over:
-            with _sending:
-                earlier, self.parts = self.parts, self.parts.again()
+            with _parts_lock:
+                earlier, self.parts = self.parts, self.parts.copy_for_resend()
             self._steps.parts.discard(earlier, is_replaced=True)
-            self._steps.send(self)
+            self._steps.schedule_parts(self)
 
     def discard_parts_of(self, position: str) -> None:
         """Make readers discard the parts of the step with the same name at `position`, which this step repeats."""
@@ -480,19 +480,19 @@ class RunningStep(CurrentStep):
 
     def describe(self) -> RunningCall:
         """Return the description by which a later pass recognizes this call after a crash, even with changed code."""
-        digest = self._described.entry(STEPS_RUNNING).digest
-        return RunningCall(self.position, self.name, digest, self._described.key, self.run.workflow._source_version)
+        digest = self._step_call.entry(STEPS_RUNNING).digest
+        return RunningCall(self.position, self.name, digest, self._step_call.key, self.run.workflow._source_version)
 
     @property
     def has_timeout(self) -> bool:
         """Whether the step has a timeout or an idle timeout, which would end it if it hangs."""
-        return self._described.definition.options.has_timeout
+        return self._step_call.definition.options.has_timeout
 
     @property
     def facts(self) -> dict[str, Any]:
         """The step's entry in the journal event that lists running steps. Its ``key`` is the step's position."""
         facts = {"key": self.position, "name": self.name, "attempt": self.attempt, "startedAt": to_iso(self.started_at)}
-        options = self._described.definition.options
+        options = self._step_call.definition.options
         if options.timeout is not None:
             facts["timeoutMs"] = options.timeout.ms
         if options.idle_timeout is not None:
@@ -516,7 +516,7 @@ class RunningSteps:
         steps: the running steps, as an ordered set with the oldest first.
         has_given_up: the worker has stopped waiting for some step while that step was executing.
         parts: stores the parts that the steps stream.
-        _recorded_at: when the running steps of each run were last recorded.
+        _recorded_at_by_run: when the running steps of each run were last recorded.
     """
 
     def __init__(self, writer: Writer, clock: Clock) -> None:
@@ -525,7 +525,7 @@ class RunningSteps:
         self.steps: dict[RunningStep, None] = {}
         self.has_given_up = False
         self._timer: asyncio.TimerHandle | None = None
-        self._recorded_at: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
+        self._recorded_at_by_run: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
         self._errors = ErrorLog()
         self._warnings: set[str] = set()
         self.parts = LiveParts(writer)
@@ -549,18 +549,18 @@ class RunningSteps:
         if self._timer is None:
             self._timer = step.run.owner.loop.call_later(_CHECK_INTERVAL_S, self._on_timer)
 
-    def send(self, step: RunningStep) -> None:
+    def schedule_parts(self, step: RunningStep) -> None:
         """Schedule a write of a step's parts, unless they come from the thread of a step that was abandoned."""
         if step in self.steps and step.parts is not None:
-            self.parts.wait(step.parts)
+            self.parts.schedule_write(step.parts)
 
-    def of(self, run_key: int) -> list[RunningStep]:
+    def of_run(self, run_key: int) -> list[RunningStep]:
         """Return the running steps of the run with the key `run_key`, unless its claim is over."""
         return [step for step in self.steps if step.run.key == run_key and not step.run.is_over]
 
     def leave(self, run: Claim) -> None:
         """Write the last checkpoints of a run that is about to leave the worker."""
-        for step in self.of(run.key):
+        for step in self.of_run(run.key):
             step.leave()
 
     def record_now(self, steps: Iterable[RunningStep]) -> None:
@@ -573,8 +573,10 @@ class RunningSteps:
             if step.recorded_progress is _UNRECORDED and not (step.run.is_over or step.run.workflow._is_task):
                 steps_by_run.setdefault(step.run, []).append(step)
         for run_steps in steps_by_run.values():
-            for first in range(0, len(run_steps), _STEPS_PER_EVENT):
-                run_steps[0].journal.write_buffer.send(_report(run_steps[first : first + _STEPS_PER_EVENT]))
+            for first in range(0, len(run_steps), _MAX_STEPS_PER_EVENT):
+                run_steps[0].journal.write_buffer.send(
+                    _running_steps_command(run_steps[first : first + _MAX_STEPS_PER_EVENT])
+                )
 
     def _on_timer(self) -> None:
         """Store the checkpoints and the progress of all running steps, and set the timer again while there are any."""
@@ -594,34 +596,34 @@ class RunningSteps:
         oldest_start_by_run: dict[Claim, int] = {}
         for step in self.steps:
             # The steps are ordered by age, so all further steps are short too.
-            if now - step.started_at < _LONG_US:
+            if now - step.started_at < _LONG_STEP_US:
                 break
             oldest_start_by_run.setdefault(step.run, step.started_at)
             if step.recorded_progress != step.progress and not step.run.is_over:
                 changed_by_run.setdefault(step.run, []).append(step)
         reports: list[_Report] = []
         for run, steps in changed_by_run.items():
-            pause_us = (now - oldest_start_by_run[run]) // _SHARE
+            pause_us = (now - oldest_start_by_run[run]) // _PROGRESS_INTERVAL_DIVISOR
             # Only changes of progress are throttled. A step that the journal does not have is recorded at once.
             are_all_recorded = all(step.recorded_progress is not _UNRECORDED for step in steps)
-            if are_all_recorded and now - self._recorded_at.get(run, 0) < pause_us:
+            if are_all_recorded and now - self._recorded_at_by_run.get(run, 0) < pause_us:
                 continue
-            self._recorded_at[run] = now
+            self._recorded_at_by_run[run] = now
             with self._errors.guard(f"cannot record the running steps of run {run.id}"):
-                reports.append(_Report(run.key, _report(steps[:_STEPS_PER_EVENT])))
+                reports.append(_Report(run.key, _running_steps_command(steps[:_MAX_STEPS_PER_EVENT])))
         if reports:
-            self._writer.put(FunctionOperation(lambda transaction: _record(transaction, reports)))
+            self._writer.put(FunctionOperation(lambda transaction: _apply_reports(transaction, reports)))
 
 
-def _report(steps: list[RunningStep]) -> c.Record:
+def _running_steps_command(steps: list[RunningStep]) -> c.Record:
     """Return the command that records some running steps of one run, and mark their progress as recorded."""
-    digest = digest_for(step.describe() for step in steps if step.recorded_progress is _UNRECORDED)
+    digest = running_steps_digest(step.describe() for step in steps if step.recorded_progress is _UNRECORDED)
     for step in steps:
         step.recorded_progress = step.progress
     entry = c.Entry(STEPS_RUNNING, digest=digest, value=encode({"steps": [step.facts for step in steps]}))
     return c.Record(steps[0].run.epoch, (entry,), steps[0].journal.write_buffer.retrying)
 
 
-def _record(transaction: Transaction, reports: list[_Report]) -> None:
+def _apply_reports(transaction: Transaction, reports: list[_Report]) -> None:
     for run_key, command in reports:
         transaction.try_apply(run_key, command)  # a run that this worker has lost must not fail the others

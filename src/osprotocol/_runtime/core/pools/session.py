@@ -1,8 +1,8 @@
-"""`Session`: the worker's handle on one process that executes steps with ``process=True``.
+"""`ProcessSession`: the worker's handle on one process that executes steps with ``process=True``.
 
-The worker sends the process one `Request` at a time. The process replies with *events*, which are tuples of a kind, the
-number of the call, and details. ``began`` marks the start of the function, and ``returned`` or ``raised`` its end. The
-other events forward log records and what the function does with `current_step()`. `_runtime/processes/messages.py`
+The worker sends the process one `CallRequest` at a time. The process replies with *events*, which are tuples of a kind,
+the number of the call, and details. ``began`` marks the start of the function, and ``returned`` or ``raised`` its end.
+The other events forward log records and what the function does with `current_step()`. `_runtime/processes/messages.py`
 defines these messages.
 
 Events arrive on a reader thread of the process's `StepProcess`. The methods in the last section run on that thread.
@@ -26,14 +26,14 @@ from osprotocol._runtime import own_logging
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.processes.django_setup import describe_django
 from osprotocol._runtime.processes.exceptions import pack_error, unpack_fields
-from osprotocol._runtime.processes.messages import Environment, Event, Module, Request, frame
+from osprotocol._runtime.processes.messages import CallRequest, Environment, ModuleSource, ProcessEvent, frame
 from osprotocol._runtime.processes.process import StepProcess
 from osprotocol._tracing.provider import current_tracer
 from osprotocol.errors import NoClientError, OSProtocolError
 
 _CLEANUP_S = 2.0
 """How long a stopped step may clean up, between the exception that interrupts it and the kill of its process."""
-_RECENT_CALLS = 8
+_MAX_RECENT_CALLS = 8
 """For how many of a process's latest calls events are accepted. A step may leave threads that report later."""
 
 
@@ -49,7 +49,7 @@ class _Receiver(NamedTuple):
     variables: contextvars.Context
 
 
-class Session:
+class ProcessSession:
     """One step process, which is started at once, and executes calls one after the other.
 
     Args:
@@ -62,28 +62,28 @@ class Session:
         is_stopped: the process is about to end, and the outcome of its call does not count.
         is_withheld: `call` does not return until it is cancelled, because its run is about to leave the worker.
         has_sigterm: the process gets no further call, because of a SIGTERM that may be meant for it alone.
-        calls: how many calls the process has been given.
+        call_count: how many calls the process has been given.
         loaded_steps: the names of the steps for which `load` has succeeded.
         _is_executing: the function is running now. The reader thread sets this, ahead of the event loop.
         _outcome: the future for the last event of the current request.
     """
 
-    def __init__(self, target: Target | None, on_sigterm: Callable[[Session], None]) -> None:
+    def __init__(self, target: Target | None, on_sigterm: Callable[[ProcessSession], None]) -> None:
         self.has_begun = self.is_used = self.is_stopped = self.is_withheld = self._is_executing = False
         self.has_sigterm = False
         self._target = target
         self._loop = asyncio.get_running_loop()
-        self.calls = 0
+        self.call_count = 0
         self.loaded_steps: set[str] = set()
-        self._receivers: dict[int, _Receiver] = {}
-        self._outcome: asyncio.Future[Event | None] | None = None
+        self._receiver_by_call: dict[int, _Receiver] = {}
+        self._outcome: asyncio.Future[ProcessEvent | None] | None = None
         self._on_begin: Callable[[], None] | None = None
         self.process = StepProcess(self._on_event, lambda: self._on_loop(on_sigterm, self))
         self.process.ended.add_done_callback(lambda _: self._on_loop(self._finish, None))
 
     async def call(
-        self, step: RunningStep, payload: bytes, modules: dict[str, Module], on_begin: Callable[[], None] | None
-    ) -> Event | None:
+        self, step: RunningStep, payload: bytes, modules: dict[str, ModuleSource], on_begin: Callable[[], None] | None
+    ) -> ProcessEvent | None:
         """Execute a call in the process. If this coroutine is cancelled, it stops the process and waits for its end.
 
         Args:
@@ -95,14 +95,14 @@ class Session:
         Returns:
             The call's ``returned`` or ``raised`` event; None if the process has died.
         """
-        number = self.calls = self.calls + 1
-        self._receivers[number] = _Receiver(step, contextvars.copy_context())
-        self._receivers.pop(number - _RECENT_CALLS, None)
+        number = self.call_count = self.call_count + 1
+        self._receiver_by_call[number] = _Receiver(step, contextvars.copy_context())
+        self._receiver_by_call.pop(number - _MAX_RECENT_CALLS, None)
         self.has_begun, self._on_begin = False, on_begin
         key, starters = step.idempotency_key, step._starters
         tracer = current_tracer()
         span = None if tracer is None else (tracer.current_context(), dict(tracer.current_attributes))
-        request = Request(
+        request = CallRequest(
             number,
             step.name,
             step.attempt,
@@ -121,21 +121,21 @@ class Session:
         )
         return await self._exchange(request, step)
 
-    async def load(self, name: str, payload: bytes, modules: dict[str, Module]) -> None:
+    async def load(self, name: str, payload: bytes, modules: dict[str, ModuleSource]) -> None:
         """Make the process import what a call needs, without executing the call.
 
         Failures are ignored, because the call itself will report them. `loaded_steps` has `name` after a success.
         """
         self.has_begun = False
         # The last argument is `only_loads`. The fields that describe a try are empty.
-        request = Request(0, name, 0, "", payload, modules, _environment(), (), None, "", "{}", self._target, True)
+        request = CallRequest(0, name, 0, "", payload, modules, _environment(), (), None, "", "{}", self._target, True)
         with suppress(OSError):  # the process has died
             event = await self._exchange(request, None)
             if event is not None and event[0] == "returned":
                 self.loaded_steps.add(name)
                 self.is_used = True
 
-    async def _exchange(self, request: Request, step: RunningStep | None) -> Event | None:
+    async def _exchange(self, request: CallRequest, step: RunningStep | None) -> ProcessEvent | None:
         """Send a request, and return its last event; None if the process has died."""
         self._outcome = self._loop.create_future()
         try:
@@ -179,14 +179,14 @@ class Session:
             self.process.kill()
         elif not was_stopped:
             self.process.interrupt(error or asyncio.CancelledError("the step was stopped"))
-            self.process.unless_ended_after(_CLEANUP_S, self.process.kill)
+            self.process.call_later_if_alive(_CLEANUP_S, self.process.kill)
 
     def _begin(self) -> None:
         self.has_begun = self.is_used = True
         if self._on_begin is not None:
             self._on_begin()
 
-    def _finish(self, event: Event | None) -> None:
+    def _finish(self, event: ProcessEvent | None) -> None:
         """End the current request with its last event, or with None because the process has died."""
         # The result of a stopped function is ignored, so that its caller waits for the death of the process.
         is_delivered = not self.is_withheld and (event is None or not self.is_stopped)
@@ -199,10 +199,10 @@ class Session:
         with suppress(RuntimeError):  # the loop is closed, so nobody waits
             self._loop.call_soon_threadsafe(function, *args)
 
-    def _on_event(self, event: Event) -> object:
+    def _on_event(self, event: ProcessEvent) -> object:
         """Handle an event from the process. Return the reply for ``callback_url``, and None for all other kinds."""
         kind, call_number, *details = event
-        receiver = self._receivers.get(call_number)
+        receiver = self._receiver_by_call.get(call_number)
         if kind == "began":
             self._is_executing = True
             self._on_loop(self._begin)
@@ -224,11 +224,11 @@ class Session:
             [arguments] = details
             return _callback_url(receiver, **unpack_fields(arguments))
         elif receiver is not None:
-            _report(receiver.step, kind, details)
+            _forward_to_step(receiver.step, kind, details)
         return None
 
 
-def _report(step: RunningStep, kind: str, details: list[Any]) -> None:
+def _forward_to_step(step: RunningStep, kind: str, details: list[Any]) -> None:
     """Repeat on the worker's `RunningStep` a call that the function has made on `current_step()` in its process."""
     match kind:
         case "log":

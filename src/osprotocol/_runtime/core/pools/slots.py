@@ -24,8 +24,8 @@ class Slots:
         on_wait: called when a step begins to wait.
         on_step_end: called with the step's run and start time after a step has released its slot.
         _surplus: how many taken slots disappear when they are released, after `resize` has shrunk the pool.
-        _waiting: the waiting steps of each run, with the run whose turn is next first. Cancelled waits stay until their
-            turn.
+        _waits_by_scheduler: the waiting steps of each run, with the run whose turn is next first. Cancelled waits stay
+            until their turn.
         _granted: the waits that have been given a slot, but whose steps have not resumed yet.
     """
 
@@ -34,7 +34,7 @@ class Slots:
         self._surplus = 0
         self.on_wait: Callable[[], None] = lambda: None
         self.on_step_end: Callable[[Claim, int], None] | None = None
-        self._waiting: dict[Scheduler, deque[Wait]] = {}
+        self._waits_by_scheduler: dict[Scheduler, deque[Wait]] = {}
         self._granted: set[Wait] = set()
 
     def watch(self, on_wait: Callable[[], None], on_step_end: Callable[[Claim, int], None] | None) -> None:
@@ -45,15 +45,15 @@ class Slots:
         """Return the waits of each run, in the order of the runs' turns. This may be called from any thread."""
         pending_by_scheduler = {
             scheduler: [wait for wait in list(waits) if not wait.done()]
-            for scheduler, waits in self._waiting.copy().items()
+            for scheduler, waits in self._waits_by_scheduler.copy().items()
         }
         return {scheduler.claim: waits for scheduler, waits in pending_by_scheduler.items() if waits}
 
     def has_waiting(self, scheduler: Scheduler) -> bool:
         """Return whether a step of the scheduler's run is waiting."""
-        return not all(wait.done() for wait in reversed(self._waiting.get(scheduler, ())))
+        return not all(wait.done() for wait in reversed(self._waits_by_scheduler.get(scheduler, ())))
 
-    def take(self) -> bool:
+    def try_acquire(self) -> bool:
         """Take a slot without waiting, and return whether one was free."""
         if not self.free:
             return False
@@ -61,11 +61,11 @@ class Slots:
         return True
 
     async def wait(self, scheduler: Scheduler, branch: Branch, *, is_busy: bool = True) -> None:
-        """Wait for a slot and take it. Call this only after `take` has failed.
+        """Wait for a slot and take it. Call this only after `try_acquire` has failed.
 
         With `is_busy`, the run is not parked during the wait.
         """
-        self._waiting.setdefault(scheduler, deque()).append(wait := Wait())
+        self._waits_by_scheduler.setdefault(scheduler, deque()).append(wait := Wait())
         self.on_wait()
         try:
             await scheduler.wait_on(branch, wait, is_busy=is_busy)
@@ -81,7 +81,7 @@ class Slots:
         """Change the number of slots. If too few are free, taken slots disappear as they are released."""
         for _ in range(self.size, size):
             self.release()
-        self._surplus += sum(not self.take() for _ in range(size, self.size))
+        self._surplus += sum(not self.try_acquire() for _ in range(size, self.size))
         self.size = size
 
     def release(self) -> None:
@@ -89,13 +89,13 @@ class Slots:
         if self._surplus:
             self._surplus -= 1
             return
-        while self._waiting:
-            scheduler = next(iter(self._waiting))
-            waits = self._waiting.pop(scheduler)
+        while self._waits_by_scheduler:
+            scheduler = next(iter(self._waits_by_scheduler))
+            waits = self._waits_by_scheduler.pop(scheduler)
             wait = waits.popleft()
             # Inserting the run again moves it to the end of the round.
             if waits:
-                self._waiting[scheduler] = waits
+                self._waits_by_scheduler[scheduler] = waits
             if not wait.done():
                 self._granted.add(wait)
                 scheduler.resolve(wait)

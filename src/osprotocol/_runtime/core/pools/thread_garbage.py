@@ -15,18 +15,18 @@ from typing import Final
 
 from osprotocol._foundation.clock import monotonic_s
 
-_LEAST_PAUSE_S = 0.5
+_MIN_PAUSE_S = 0.5
 """The shortest pause before a collection, so that one collection covers a burst of failures."""
-_MOST_SHARE: Final = 0.05
+_MAX_TIME_SHARE: Final = 0.05
 """The largest share of the time that collections may take, however large the program is."""
 
 
-class ThreadGarbage:
+class ThreadGarbageCollector:
     """Runs the garbage collector soon after threads have ended, unless the program has disabled it."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._ending: list[threading.Thread] = []
+        self._retired_threads: list[threading.Thread] = []
         self._has_collector = False
         self._is_closed = threading.Event()
 
@@ -36,7 +36,7 @@ class ThreadGarbage:
             return
         # If the system allows no more threads, the next call tries again.
         with self._lock, suppress(RuntimeError):
-            self._ending.append(thread)
+            self._retired_threads.append(thread)
             if not self._has_collector:
                 threading.Thread(target=self._collect, name="osprotocol-garbage", daemon=True).start()
                 self._has_collector = True
@@ -47,10 +47,10 @@ class ThreadGarbage:
 
     def _collect(self) -> None:
         """Collect in a background thread, for as long as further threads are retired between collections."""
-        pause_s = _LEAST_PAUSE_S
+        pause_s = _MIN_PAUSE_S
         while not self._is_closed.wait(pause_s):
             with self._lock:
-                retired_threads, self._ending = self._ending, []
+                retired_threads, self._retired_threads = self._retired_threads, []
                 self._has_collector = bool(retired_threads)
             if not retired_threads:
                 return
@@ -58,4 +58,4 @@ class ThreadGarbage:
                 thread.join()
             began_s = monotonic_s()
             gc.collect()
-            pause_s = max(_LEAST_PAUSE_S, (monotonic_s() - began_s) / _MOST_SHARE)
+            pause_s = max(_MIN_PAUSE_S, (monotonic_s() - began_s) / _MAX_TIME_SHARE)

@@ -25,8 +25,8 @@ from typing import Any, ParamSpec, TypeAlias, TypeVar
 
 from osprotocol._foundation import limits
 from osprotocol._runtime.core.pools.slots import Slots
-from osprotocol._runtime.core.pools.thread_garbage import ThreadGarbage
-from osprotocol._runtime.django_connections import step_threads
+from osprotocol._runtime.core.pools.thread_garbage import ThreadGarbageCollector
+from osprotocol._runtime.django_connections import max_step_threads
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -35,8 +35,9 @@ _Job: TypeAlias = tuple[asyncio.Future[Any], Callable[[], Any]]
 _Outcome: TypeAlias = tuple[asyncio.Future[Any], Any, BaseException | None]
 """A job's future, what the function returned, and what it raised."""
 
-# The watcher checks the queue every `_PATIENCE_S`, and finds it stalled if calls took over `_QUICK_S` on average.
-_QUICK_S, _PATIENCE_S = 0.000_2, 0.001
+# The watcher checks the queue every `_WATCH_INTERVAL_S`, and finds it stalled if calls took over `_QUICK_CALL_S` on
+# average.
+_QUICK_CALL_S, _WATCH_INTERVAL_S = 0.000_2, 0.001
 _REPORT_AFTER_S = 1.0
 """How long an abandoned thread may run before a warning. A step that obeys its stop signal has ended by then."""
 _log = logging.getLogger("osprotocol")
@@ -55,21 +56,21 @@ class StepThreads(Executor):
 
     Attributes:
         slots: a step holds a slot until it ends or is abandoned.
-        abandoned: the names of the abandoned steps that are still executing, by their futures.
+        abandoned_step_by_future: the names of the abandoned steps that are still executing, by their futures.
         busy_since: when each thread's current step began, by the thread's native id. `Try` maintains it.
         is_exhausted: there are more abandoned threads than `ABANDONED_THREADS`.
         _reported: the names of the abandoned steps that a warning has been logged for.
         _outcomes: the outcomes that the event loop has yet to pass to their futures.
         _idle: the wakeup queue of each idle thread. The value put into it says whether to wake as the watcher.
         _waking: how many threads have been woken or started, and have not looked for a job yet. The watcher counts.
-        _is_settling: a call of `_settle` is scheduled on the event loop.
+        _is_delivery_scheduled: a call of `_deliver_outcomes` is scheduled on the event loop.
         _retiring: the identifiers of the threads that end after their current call.
     """
 
     def __init__(self, concurrency: int, on_recovered: Callable[[], None], size: int | None = None) -> None:
-        size = size or step_threads(concurrency)
+        size = size or max_step_threads(concurrency)
         self.slots = Slots(size)
-        self.abandoned: dict[asyncio.Future[Any], str] = {}
+        self.abandoned_step_by_future: dict[asyncio.Future[Any], str] = {}
         self.busy_since: dict[int | None, int] = {}
         self.is_exhausted = False
         self._size = size
@@ -81,10 +82,10 @@ class StepThreads(Executor):
         self._outcomes: deque[_Outcome] = deque()
         self._idle: list[SimpleQueue[bool]] = []
         self._waking = 0
-        self._is_next_urgent = self._is_settling = False
+        self._is_next_urgent = self._is_delivery_scheduled = False
         self._threads: set[threading.Thread] = set()
         self._retiring: set[int] = set()
-        self._garbage = ThreadGarbage()
+        self._garbage = ThreadGarbageCollector()
 
     @property
     def native_ids(self) -> list[int | None]:
@@ -149,18 +150,18 @@ class StepThreads(Executor):
             while as_watcher and (jobs_before := len(self._jobs)):
                 with suppress(Empty):
                     # This is only a sleep: nothing wakes a thread that is not idle.
-                    wakeup.get(timeout=_PATIENCE_S)
+                    wakeup.get(timeout=_WATCH_INTERVAL_S)
                 # The queue has stalled if it has shrunk by fewer jobs than quick calls would have finished.
-                if self._jobs and jobs_before - len(self._jobs) < _PATIENCE_S / _QUICK_S:
+                if self._jobs and jobs_before - len(self._jobs) < _WATCH_INTERVAL_S / _QUICK_CALL_S:
                     as_watcher = False
                     self._wake_loop()
                     self._wake(for_each=True)
-            if not self._do_all(wakeup):
+            if not self._run_jobs(wakeup):
                 break
             as_watcher = wakeup.get()
         self._threads.discard(thread)
 
-    def _do_all(self, wakeup: SimpleQueue[bool]) -> bool:
+    def _run_jobs(self, wakeup: SimpleQueue[bool]) -> bool:
         """Run jobs until there are none, or until one retires the thread. Return whether the thread is kept."""
         # This thread counts in `_waking` until it has looked for its first job.
         woken = 1
@@ -195,15 +196,15 @@ class StepThreads(Executor):
             del future, function  # avoid a reference cycle through the error's traceback
 
     def _wake_loop(self) -> None:
-        """Schedule `_settle` on the event loop if there are outcomes, unless it is already scheduled."""
-        if self._outcomes and not self._is_settling:
-            self._is_settling = True
+        """Schedule `_deliver_outcomes` on the event loop if there are outcomes, unless it is already scheduled."""
+        if self._outcomes and not self._is_delivery_scheduled:
+            self._is_delivery_scheduled = True
             with suppress(RuntimeError):  # the loop is closed
-                self._loop.call_soon_threadsafe(self._settle, context=Context())
+                self._loop.call_soon_threadsafe(self._deliver_outcomes, context=Context())
 
-    def _settle(self) -> None:
+    def _deliver_outcomes(self) -> None:
         """On the event loop, pass all collected outcomes to their futures."""
-        self._is_settling = False
+        self._is_delivery_scheduled = False
         while self._outcomes:
             future, value, error = self._outcomes.popleft()
             if future.cancelled():
@@ -227,19 +228,19 @@ class StepThreads(Executor):
 
     def abandon(self, call: asyncio.Future[Any], run_id: str, step: str) -> None:
         """Count a call that is no longer awaited as abandoned until it ends, and log a warning if that takes long."""
-        self.abandoned[call] = step
-        call.add_done_callback(self._ended)
-        call.get_loop().call_later(_REPORT_AFTER_S, self._report, call, run_id, step)
-        self._count()
+        self.abandoned_step_by_future[call] = step
+        call.add_done_callback(self._on_abandoned_ended)
+        call.get_loop().call_later(_REPORT_AFTER_S, self._warn_if_still_running, call, run_id, step)
+        self._update_exhaustion()
 
-    def _ended(self, call: asyncio.Future[Any]) -> None:
-        step = self.abandoned.pop(call)
-        if step not in self.abandoned.values():
+    def _on_abandoned_ended(self, call: asyncio.Future[Any]) -> None:
+        step = self.abandoned_step_by_future.pop(call)
+        if step not in self.abandoned_step_by_future.values():
             self._reported.discard(step)
-        self._count()
+        self._update_exhaustion()
 
-    def _report(self, call: asyncio.Future[Any], run_id: str, step: str) -> None:
-        if call in self.abandoned and step not in self._reported:
+    def _warn_if_still_running(self, call: asyncio.Future[Any], run_id: str, step: str) -> None:
+        if call in self.abandoned_step_by_future and step not in self._reported:
             self._reported.add(step)
             _log.warning(
                 "run %s: step %r was given up, but Python cannot stop its thread, which is now abandoned; "
@@ -249,9 +250,9 @@ class StepThreads(Executor):
                 extra={"run_id": run_id, "step": step},
             )
 
-    def _count(self) -> None:
+    def _update_exhaustion(self) -> None:
         """Update `is_exhausted` from the number of abandoned threads, and log if it changes."""
-        is_exhausted = len(self.abandoned) > limits.ABANDONED_THREADS
+        is_exhausted = len(self.abandoned_step_by_future) > limits.ABANDONED_THREADS
         if is_exhausted == self.is_exhausted:
             return
         self.is_exhausted = is_exhausted
@@ -259,8 +260,8 @@ class StepThreads(Executor):
             _log.error(
                 "this worker takes no more runs: %d abandoned threads still execute %s, over the limit "
                 "ABANDONED_THREADS = %d; it continues when they end, or restart it",
-                len(self.abandoned),
-                ", ".join(f"step {step!r}" for step in sorted(set(self.abandoned.values()))),
+                len(self.abandoned_step_by_future),
+                ", ".join(f"step {step!r}" for step in sorted(set(self.abandoned_step_by_future.values()))),
                 limits.ABANDONED_THREADS,
             )
         else:

@@ -13,16 +13,16 @@ from typing import NamedTuple
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Withdrawn
-from osprotocol._runtime.core.pacing import FEW
-from osprotocol._runtime.operations.lookups import look_up
+from osprotocol._runtime.core.pacing import MIN_BATCH_SIZE
+from osprotocol._runtime.operations.lookups import start_read
 from osprotocol._store.interface import Reader
 from osprotocol._values.json import encode
 from osprotocol._values.large import with_last_field
 from osprotocol.protocol.run import RunStatus
 
-WITHDRAWN = "another operation finished first"
+WITHDRAWN_REASON = "another operation finished first"
 """The cancel reason of a child run that has lost a `ctx.first`. Stored runs are recognized by this exact text."""
-_INLINE_RUNS = 200
+_MAX_INLINE_RUNS = 200
 """The largest batch that may be read on the event loop."""
 
 
@@ -30,10 +30,10 @@ class _Lookup(NamedTuple):
     """A branch's request for the outcome of a run."""
 
     run_id: str
-    then: Callable[[str | None], None]  # receives the JSON of the outcome, or None if the run has not ended
+    callback: Callable[[str | None], None]  # receives the JSON of the outcome, or None if the run has not ended
 
 
-class _Lookups(list[_Lookup]):
+class _PendingLookups(list[_Lookup]):
     """The lookups of one attempt that have not been sent yet."""
 
 
@@ -42,31 +42,31 @@ def request_outcome(attempt: Attempt, run_id: str, callback: Callable[[str | Non
 
     The callback receives None if the run has not ended. It is not called if the attempt is over by then.
     """
-    pending = attempt.local(_Lookups)
+    pending = attempt.local(_PendingLookups)
     # The first lookup schedules the batch. Until that is read, the run is not parked, and the outcome queue delivers
     # nothing, because the batch may contain an earlier outcome.
     if not pending:
-        done = attempt.scheduler.expect(attempt.pump, is_busy=True, for_outcome=True)
-        attempt.worker.loop.call_soon(_send, attempt, done)
+        done = attempt.scheduler.track_work(attempt.pump, is_busy=True, for_outcome=True)
+        attempt.worker.loop.call_soon(_send_batch, attempt, done)
     pending.append(_Lookup(run_id, callback))
 
 
-def _send(attempt: Attempt, done: Callable[[], None]) -> None:
+def _send_batch(attempt: Attempt, done: Callable[[], None]) -> None:
     """Query the collected lookups once all branches are suspended, and then call `done`."""
     if attempt.scheduler.runnable and not attempt.claim.is_over:
-        attempt.worker.loop.call_soon(_send, attempt, done)
+        attempt.worker.loop.call_soon(_send_batch, attempt, done)
         return
-    batch = _Lookups(attempt.local(_Lookups))
-    attempt.local(_Lookups).clear()
+    batch = _PendingLookups(attempt.local(_PendingLookups))
+    attempt.local(_PendingLookups).clear()
     if not attempt.claim.is_over:
         query = partial(read_outcomes, [lookup.run_id for lookup in batch])
-        look_up(attempt, query, partial(_deliver, attempt, batch), is_long=len(batch) > _INLINE_RUNS)
+        start_read(attempt, query, partial(_deliver_batch, attempt, batch), is_long=len(batch) > _MAX_INLINE_RUNS)
     done()
 
 
-def _deliver(attempt: Attempt, batch: _Lookups, outcome_by_run_id: dict[str, str]) -> None:
+def _deliver_batch(attempt: Attempt, batch: _PendingLookups, outcome_by_run_id: dict[str, str]) -> None:
     """Call the callback of each lookup. A large batch is spread over several iterations of the event loop."""
-    if len(batch) > FEW:
+    if len(batch) > MIN_BATCH_SIZE:
         attempt.scheduler.pace(partial(callback, outcome_by_run_id.get(run_id)) for run_id, callback in batch)
         return
     for run_id, callback in batch:
@@ -76,12 +76,12 @@ def _deliver(attempt: Attempt, batch: _Lookups, outcome_by_run_id: dict[str, str
 
 def read_outcomes(run_ids: Sequence[str], reader: Reader) -> dict[str, str]:
     """Return the JSON of each run's outcome by run id, without the runs that have not ended."""
-    return {state.id: outcome_of(state, result, error) for state, result, error in reader.ended_among(run_ids)}
+    return {state.id: outcome_of(state, result, error) for state, result, error in reader.find_ended(run_ids)}
 
 
-def lost_outcome(run_id: str) -> str:
+def lost_race_outcome(run_id: str) -> str:
     """Return the outcome that a child run will have once it is cancelled for losing a `ctx.first`."""
-    return outcome_of(RunState(id=run_id, status=RunStatus.CANCELLED, cancel_reason=WITHDRAWN), None, None)
+    return outcome_of(RunState(id=run_id, status=RunStatus.CANCELLED, cancel_reason=WITHDRAWN_REASON), None, None)
 
 
 def outcome_of(state: RunState, result: str | None, error: str | None) -> str:
@@ -91,7 +91,7 @@ def outcome_of(state: RunState, result: str | None, error: str | None) -> str:
     """
     fields = {"runId": state.id, "status": state.status.value}
     if _was_withdrawn(state):
-        error = encode({"type": Withdrawn.__name__, "message": WITHDRAWN})
+        error = encode({"type": Withdrawn.__name__, "message": WITHDRAWN_REASON})
     elif state.status is RunStatus.CANCELLED:
         fields["reason"] = state.cancel_reason or "no reason given"
     head = encode(fields)
@@ -100,4 +100,4 @@ def outcome_of(state: RunState, result: str | None, error: str | None) -> str:
 
 
 def _was_withdrawn(child: RunState) -> bool:
-    return child.cancel_reason == WITHDRAWN
+    return child.cancel_reason == WITHDRAWN_REASON

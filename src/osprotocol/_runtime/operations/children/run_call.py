@@ -19,16 +19,16 @@ from osprotocol._runtime.calls.describe import (
     child_digest,
     differs_by_defaults,
     input_names,
-    without_spelling,
+    without_positional_count,
 )
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.spans import parent_here
+from osprotocol._runtime.core.spans import current_parent_context
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.stored.fingerprints import CallDetails, Passing, with_details
+from osprotocol._runtime.stored.fingerprints import CallDetails, PassedArgument, with_details
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import read_input
 from osprotocol._tracing.contexts import under
-from osprotocol._values.identity.sets import Reordered
+from osprotocol._values.identity.sets import ReorderedJson
 from osprotocol._values.json import decode
 from osprotocol.workflow import StepDefinition, Workflow
 
@@ -48,7 +48,7 @@ class RunCall(OperationCall):
             uses it to decide whether those may explain a changed input.
     """
 
-    __slots__ = ("_names", "attempt", "data", "generated_values", "position", "workflow")
+    __slots__ = ("_argument_names", "attempt", "data", "generated_values", "position", "workflow")
 
     def __init__(
         self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes, start_key: str | None = None
@@ -56,7 +56,7 @@ class RunCall(OperationCall):
         super().__init__("child", workflow.name, child_digest(workflow, data, start_key))
         self.attempt, self.position, self.workflow, self.data = attempt, position, workflow, data
         self.generated_values = ""
-        self._names: dict[str, Passing] | None = None
+        self._argument_names: dict[str, PassedArgument] | None = None
         attempt.write_buffer.require_format_of(data)
 
     def note_generated_values(self) -> None:
@@ -71,10 +71,10 @@ class RunCall(OperationCall):
 
         `lost_race` records that another branch had already won the `ctx.first` around the call.
         """
-        if self._names is None and self.workflow._is_task:
-            self._names = input_names(self.data)
+        if self._argument_names is None and self.workflow._is_task:
+            self._argument_names = input_names(self.data)
         return with_details(
-            self.digest, CallDetails(self._names, lost_race=lost_race, generated_values=self.generated_values)
+            self.digest, CallDetails(self._argument_names, lost_race=lost_race, generated_values=self.generated_values)
         )
 
     @property
@@ -96,16 +96,18 @@ class RunCall(OperationCall):
 
     def has_unstable_digest(self) -> bool:
         """Return whether an earlier release may have computed another digest for this same input."""
-        return type(self.data) is Reordered or Arguments(*self.workflow.parameters.load(self.data)).has_legacy_digest
+        return (
+            type(self.data) is ReorderedJson or Arguments(*self.workflow.parameters.load(self.data)).has_legacy_digest
+        )
 
     def show(self) -> dict[str, Any]:
         return {"input": decode(self.data)}
 
     def _had_other_digest(self) -> bool:
         """Return whether releases up to 0.3.0, which did not sort sets, would compute another digest."""
-        if type(self.data) is not Reordered:
+        if type(self.data) is not ReorderedJson:
             return False
-        return child_digest(self.workflow, self.data.former, self.fingerprint.start_key) != self.digest
+        return child_digest(self.workflow, self.data.unsorted_json, self.fingerprint.start_key) != self.digest
 
     def start_command(self) -> c.Start:
         """Return the command that starts the run. If the caller is traced, the new run joins that trace."""
@@ -113,7 +115,9 @@ class RunCall(OperationCall):
             self.attempt.write_buffer.require_format(SAFE_RECOVERY)
         state = self.attempt.claim.state
         start = self.attempt.worker.start_command(self.workflow, self.data, self.workflow.run_options)
-        return start if state.trace_context is None else start._replace(trace_context=under(parent_here(state)))
+        return (
+            start if state.trace_context is None else start._replace(trace_context=under(current_parent_context(state)))
+        )
 
 
 def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any], data: bytes) -> bool:
@@ -124,16 +128,20 @@ def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any]
     if stored is None or not workflow._is_task:
         return False
     # A task's input also notes how many arguments were passed by position. Compare again without that.
-    normalized = stored._replace(json=without_spelling(stored.json).decode())
-    return is_same_input(recorded, normalized, workflow, without_spelling(data))
+    normalized = stored._replace(json=without_positional_count(stored.json).decode())
+    return is_same_input(recorded, normalized, workflow, without_positional_count(data))
 
 
 def _stored_input(attempt: Attempt, recorded: Recorded) -> StoredInput | None:
     """Return the input of the run that a record has started; None if there is no such run."""
-    return None if recorded.run_id is None else attempt.journal.read(_input_of, attempt.worker.store, recorded.run_id)
+    return (
+        None
+        if recorded.run_id is None
+        else attempt.journal.read(_read_stored_input, attempt.worker.store, recorded.run_id)
+    )
 
 
-def _input_of(store: Store, run_id: str) -> StoredInput | None:
+def _read_stored_input(store: Store, run_id: str) -> StoredInput | None:
     """Return a run's input, or None if the run was deleted."""
     state = store.loop_reader.find(run_id)
     data = None if state is None else read_input(store.loop_reader.rows, state.key)

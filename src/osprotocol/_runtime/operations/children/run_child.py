@@ -21,7 +21,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.completion import cancel_for_children
 from osprotocol._lifecycle.formats import STOPPED_WORK
 from osprotocol._lifecycle.pauses import pause_for_children
-from osprotocol._lifecycle.positions import after, host_of
+from osprotocol._lifecycle.positions import host_of, next_position
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.describe import (
     CallArguments,
@@ -33,20 +33,25 @@ from osprotocol._runtime.core.branches import Branch, Wait, Withdrawn
 from osprotocol._runtime.core.outcome_queue import Moment
 from osprotocol._runtime.failures import note_items
 from osprotocol._runtime.operations.children.outcomes import (
-    WITHDRAWN,
-    lost_outcome,
+    WITHDRAWN_REASON,
+    lost_race_outcome,
     outcome_of,
     read_outcomes,
     request_outcome,
 )
 from osprotocol._runtime.operations.children.run_call import RunCall, has_input
-from osprotocol._runtime.operations.lookups import fetch, find
+from osprotocol._runtime.operations.lookups import await_read, start_large_value_read
 from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, load, replay_outcome, take_reusable
+from osprotocol._runtime.operations.matching.recorded_calls import (
+    check_recorded,
+    load_or_stop,
+    replay_outcome,
+    take_reusable,
+)
 from osprotocol._runtime.operations.requests.uncertain_calls import ask_before_start
-from osprotocol._runtime.operations.requests.unread_rejections import pass_rejections
+from osprotocol._runtime.operations.requests.unread_rejections import settle_unread_rejections
 from osprotocol._runtime.operations.steps.failed_items import item_of_child, outcome_with_item
-from osprotocol._runtime.replay.records import Previous, Recorded, is_decided
+from osprotocol._runtime.replay.records import PreviousRun, Recorded, is_terminal_outcome
 from osprotocol._runtime.retry_later import RequestedDelays
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.reader import last_successor
@@ -72,13 +77,13 @@ class _ChildCall(RunCall):
 
     Attributes:
         id: the id of the child run; empty until that is started or adopted.
-        key: the child's row key if this pass has started it; otherwise 0.
+        row_key: the child's row key if this pass has started it; otherwise 0.
         branch: the branch that waits for the child.
         arguments: the call's arguments. If the child fails, its error shows an excerpt of them.
         wait: the future that the branch waits on; set by `_start_or_adopt`.
     """
 
-    __slots__ = ("arguments", "branch", "id", "key", "wait")
+    __slots__ = ("arguments", "branch", "id", "row_key", "wait")
     wait: Wait
 
     def __init__(
@@ -88,18 +93,18 @@ class _ChildCall(RunCall):
         self.branch = branch
         self.arguments = arguments
         self.id = ""
-        self.key = 0
+        self.row_key = 0
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         if recorded.digest == self.digest:
             return None
-        if self.is_first_release(recorded) or recorded.digest == old_child_digest(self.data):
+        if self.is_first_release_record(recorded) or recorded.digest == old_child_digest(self.data):
             return None  # a digest of an earlier release, which matches even if the child run has been deleted
         return None if has_input(self.attempt, recorded, self.workflow, self.data) else self.show()
 
-    def is_first_release(self, recorded: Recorded) -> bool:
+    def is_first_release_record(self, recorded: Recorded) -> bool:
         """Return whether release 0.1 wrote `recorded` for this same call."""
-        return first_release.recorded_child(self.attempt.claim.state, recorded, self.data)
+        return first_release.is_child_record(self.attempt.claim.state, recorded, self.data)
 
     def load(self, outcome: str) -> object:
         """Raise an error if a recorded result does not fit the output type. A recorded failure always fits."""
@@ -107,59 +112,63 @@ class _ChildCall(RunCall):
 
     def entry(self, type: str, value: str) -> c.Entry:
         """Return a journal entry of the given event type for this call."""
-        digest = self.stored_digest(lost_race=self.branch.is_beaten)
+        digest = self.stored_digest(lost_race=self.branch.has_lost_to_result)
         return c.Entry(type, self.position, self.name, digest, None, value)
 
-    def ended(self, changes: Mapping[int, Change]) -> None:
+    def deliver_if_ended(self, changes: Mapping[int, Change]) -> None:
         """Deliver the child's outcome if the child has ended.
 
         The scheduler calls this when the child has ended or its cleanup needs attention. `changes` has the runs that
         the commit has changed, by row key.
         """
         # If the child has completed in this very commit, its result is at hand, which saves a query.
-        change = changes.get(self.key)
+        change = changes.get(self.row_key)
         if change is not None and change.events and change.events[-1].type == "run.completed":
-            self.finish(outcome_of(change.state, change.events[-1].value, None))
+            self.deliver(outcome_of(change.state, change.events[-1].value, None))
         else:
-            request_outcome(self.attempt, self.id, self._finish_with_item)
-            self._limit_wait()
+            request_outcome(self.attempt, self.id, self._deliver_with_item)
+            self._set_deadline_if_held()
 
-    def _limit_wait(self) -> None:
+    def _set_deadline_if_held(self) -> None:
         """Set a deadline for the wait if the child has lost a race and its cleanup needs attention.
 
         A person may take days to answer, so the race waits only for the cleanup time.
         """
         attempt = self.attempt
         held_event = next((event for event in attempt.history.held_children if self.id in (event.value or "")), None)
-        if held_event is not None and self.position in attempt.scheduler.answers and self.branch.has_lost:
-            entry = self.entry("child.completed", lost_outcome(self.id))
+        if held_event is not None and self.position in attempt.scheduler.answer_handlers and self.branch.has_lost:
+            entry = self.entry("child.completed", lost_race_outcome(self.id))
             deadline = held_event.at + attempt.cancellation.clock.period_us
             attempt.outcome_queue.add_timer(
                 deadline, attempt.claim.state.paused_us, held_event.number, self.branch, self.wait, entry
             )
 
-    def _finish_with_item(self, outcome: str | None) -> None:
-        """Like `finish`, but first add to a failure an excerpt of the item that the child was called with."""
+    def _deliver_with_item(self, outcome: str | None) -> None:
+        """Like `deliver`, but first add to a failure an excerpt of the item that the child was called with."""
         if outcome is not None and not needs_loading(outcome):  # a large outcome is a result, and never a failure
             outcome = outcome_with_item(outcome, self.branch, self.workflow, self.arguments)
-        self.finish(outcome)
+        self.deliver(outcome)
 
-    def finish(self, outcome: str | None) -> None:
+    def deliver(self, outcome: str | None) -> None:
         """Queue the outcome for the waiting branch. None means that the child has not ended, and does nothing.
 
         A large result is loaded first. The outcome is dropped if the code no longer waits for it.
         """
         attempt = self.attempt
         if outcome is not None and needs_loading(outcome):
-            fetch(attempt, outcome, self.finish)
-        elif outcome and self.position in attempt.scheduler.answers and not self._is_cancelled_with_parent(outcome):
+            start_large_value_read(attempt, outcome, self.deliver)
+        elif (
+            outcome
+            and self.position in attempt.scheduler.answer_handlers
+            and not self._is_cancelled_with_parent(outcome)
+        ):
             attempt.scheduler.listen(self.position, None)
             # Outcomes are delivered in the order in which they happened, so look for the event of the child's end.
             event = attempt.history.take_answer(self.position)
             if event is not None and self.id in (event.value or ""):
                 moment = Moment(event.at, event.number)
             else:  # the child ended in an earlier attempt, or its event has not reached this process yet
-                moment = Moment(attempt.worker.clock.now(), attempt.claim.seen + 1)
+                moment = Moment(attempt.worker.clock.now(), attempt.claim.last_seen_event + 1)
             attempt.outcome_queue.add(moment, self.branch, self.wait, self.entry("child.completed", outcome), outcome)
 
     def _is_cancelled_with_parent(self, outcome: str) -> bool:
@@ -172,17 +181,17 @@ class _ChildCall(RunCall):
     def withdraw(self) -> None:
         """Cancel the child run, because its branch has lost a race."""
         attempt = self.attempt
-        cancel = c.Cancel(f"run:{attempt.claim.id}", WITHDRAWN, following=True)
+        cancel = c.Cancel(f"run:{attempt.claim.id}", WITHDRAWN_REASON, following=True)
 
         def begin(transaction: Transaction) -> None:
             # The child may have been started earlier in this same transaction. Its key is then set, but
             # `transaction.find` would not see the run.
-            child = transaction.state(self.key) if self.key else transaction.find(self.id)
+            child = transaction.state(self.row_key) if self.row_key else transaction.find(self.id)
             if child is not None:
                 transaction.apply(child.key, cancel)
 
         attempt.write_buffer.transact(begin, lambda operation: None)
-        self._limit_wait()
+        self._set_deadline_if_held()
 
     def use_previous_outcome(self, run_id: str, error: InvalidTransitionError) -> None:
         """Deliver the outcome of the earlier child run `run_id`, because a new child could not continue that run.
@@ -198,10 +207,10 @@ class _ChildCall(RunCall):
                 return
             self.id = run_id
             # In `ctx.host`, the present caller has not withdrawn the child, so report a plain cancel.
-            if outcome == lost_outcome(run_id) and host_of(self.position):
+            if outcome == lost_race_outcome(run_id) and host_of(self.position):
                 outcome = encode({**decode(outcome), "error": None})
             self.attempt.journal.record(self.entry("child.started", encode({"runId": run_id})))
-            self._finish_with_item(outcome)
+            self._deliver_with_item(outcome)
 
         request_outcome(self.attempt, run_id, on_outcome)
 
@@ -225,27 +234,27 @@ async def run_child(
     _check_options(workflow)
     child = _ChildCall(attempt, branch, workflow, (args, kwargs), data)
     recorded = check_recorded(attempt, child.position, child)
-    await pass_rejections(attempt, branch, child.description, is_new=recorded is None)
+    await settle_unread_rejections(attempt, branch, child.description, is_new=recorded is None)
 
     # Replay it: the journal has its outcome at this position.
     if recorded is not None and recorded.completed is not None:
         replayed = await replay_outcome(attempt, branch, child.position, recorded.completed)
-        return _outcome(child, replayed, recorded)
+        return _result_or_raise(child, replayed, recorded)
 
     # Reuse it: an earlier attempt has made the same call, or a person supplies its outcome.
     earlier = recorded or await _take_reusable(child)
     if earlier is None:
         workflow.output.check()
-        if chosen_entry := await _ask_if_in_doubt(child):
-            return _outcome(child, chosen_entry.value, None)
+        if chosen_entry := await _ask_if_uncertain(child):
+            return _result_or_raise(child, chosen_entry.value, None)
         _check_new_start(child, losses)
     elif earlier.completed is not None:
-        return _outcome(child, earlier.completed, earlier)
+        return _result_or_raise(child, earlier.completed, earlier)
 
     # Start it, unless it is running already, and wait.
     await _pass_boundary(child, recorded)
     await _start_or_adopt(child, earlier)
-    return _outcome(child, await _wait_for_end(child), recorded)
+    return _result_or_raise(child, await _wait_for_end(child), recorded)
 
 
 def _check_depth(attempt: Attempt) -> None:
@@ -273,10 +282,10 @@ def _check_new_start(child: _ChildCall, losses: Collection[Loss]) -> None:
         report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)
 
 
-async def _ask_if_in_doubt(child: _ChildCall) -> c.Entry | None:
+async def _ask_if_uncertain(child: _ChildCall) -> c.Entry | None:
     """Ask a person if the call may repeat an earlier one. Return the chosen outcome; None to start the run."""
     attempt = child.attempt
-    may_repeat = attempt.history.retry_event or attempt.matcher.provisional
+    may_repeat = attempt.history.retry_event_number or attempt.matcher.provisional_matches
     if not may_repeat:
         return None
     outcome_for_result = partial(with_last_field, '{"runId":"","status":"completed","error":null,"result":')
@@ -307,7 +316,7 @@ async def _pass_boundary(child: _ChildCall, recorded: Recorded | None) -> None:
         # after a cancel that ended its wait, and that this replay has yet to deliver.
         is_cancel_ahead = attempt.history.cancel.at is not None and not attempt.cancellation.is_delivered
         has_waited_until_cancel = is_cancel_ahead and recorded.format >= STOPPED_WORK
-        if attempt.history.has_passed(after(child.position)) and not has_waited_until_cancel:
+        if attempt.history.has_passed(next_position(child.position)) and not has_waited_until_cancel:
             raise  # the earlier pass continued without the child
 
 
@@ -318,15 +327,15 @@ async def _start_or_adopt(child: _ChildCall, earlier: Recorded | None) -> None:
     child.note_generated_values()
     previous = None if earlier is None else await _find_previous(child, child.branch, earlier)
     if not child.id:
-        _start(child, previous)
-    attempt.scheduler.listen(child.position, child.ended)
+        _start_child(child, previous)
+    attempt.scheduler.listen(child.position, child.deliver_if_ended)
     # From here on, a stop of the branch does not interrupt the wait, and a lost race calls `withdraw`.
     attempt.cancellation.set_draining(child.position, child)
     if earlier is not None:
         if child.branch.has_lost:
             attempt.outcome_queue.withdraw(child.branch, child.wait)
         # An adopted run may have ended already, so check once.
-        child.ended({})
+        child.deliver_if_ended({})
 
 
 async def _wait_for_end(child: _ChildCall) -> Event | str:
@@ -336,15 +345,15 @@ async def _wait_for_end(child: _ChildCall) -> Event | str:
     """
     attempt = child.attempt
     try:
-        outcome: Event | str | None = await attempt.scheduler.outcome(child.branch, child.position, child.wait)
+        outcome: Event | str | None = await attempt.scheduler.wait_for_outcome(child.branch, child.position, child.wait)
     except asyncio.CancelledError:
         if attempt.cancellation.is_delivered:
             attempt.cancellation.add_child(child.position, child.name, child.id)
         raise
     finally:
         attempt.cancellation.set_draining(child.position, None)
-    # The outcome is None if the deadline of `_limit_wait` has ended the wait.
-    return outcome or lost_outcome(child.id)
+    # The outcome is None if the deadline of `_set_deadline_if_held` has ended the wait.
+    return outcome or lost_race_outcome(child.id)
 
 
 async def _take_reusable(child: _ChildCall) -> Recorded | None:
@@ -369,7 +378,7 @@ async def _drop_withdrawn(child: _ChildCall) -> None:
         was_stopped_by_failure = _is_withdrawn(end_event) and not reusable.details.lost_race
         if was_stopped_by_failure:
             await attempt.pass_boundary(child.branch, durable=False)
-            await attempt.outcome_queue.await_old_turn(child.branch, end_event)
+            await attempt.outcome_queue.await_original_turn(child.branch, end_event)
             attempt.history.reusable.take(child.position, "child", reusable.name, reusable.digest)
 
 
@@ -379,7 +388,7 @@ def _is_withdrawn(end_event: Event) -> bool:
     return outcome["status"] != "completed" and (outcome.get("error") or {}).get("type") == Withdrawn.__name__
 
 
-async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) -> Previous | None:
+async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) -> PreviousRun | None:
     """Return the earlier child run that a new child should continue; None if there is none.
 
     Instead, this may adopt the earlier run by setting `child.id`, so that no new child starts. That happens if the run
@@ -395,19 +404,19 @@ async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) 
     # A retry or fork of the parent sets "repeat" if the child has to ask for its approvals again.
     how = decode(recorded.begun.value).get("repeat", "retry")
     if how == "fork":
-        return Previous(previous_id, how)
-    newest = await find(attempt, branch, lambda reader: last_successor(reader.find, previous_id))
+        return PreviousRun(previous_id, how)
+    newest = await await_read(attempt, branch, lambda reader: last_successor(reader.find, previous_id))
     # Continue the newest retry of the child. If that belongs to another parent, its decisions do not count here.
     if newest is not None and newest.id != previous_id:
         previous_id, how = newest.id, how if newest.parent in (None, attempt.claim.key) else "again"
-    outcome = (await find(attempt, branch, partial(read_outcomes, [previous_id]))).get(previous_id)
+    outcome = (await await_read(attempt, branch, partial(read_outcomes, [previous_id]))).get(previous_id)
     if how == "retry" and outcome is not None and decode(outcome)["status"] == "completed":
         child.id = previous_id  # a retry of the child has completed meanwhile
         return None
-    return Previous(previous_id, how)
+    return PreviousRun(previous_id, how)
 
 
-def _start(child: _ChildCall, previous: Previous | None) -> None:
+def _start_child(child: _ChildCall, previous: PreviousRun | None) -> None:
     """Queue the transaction that records the start and creates the child run, which continues `previous` if given."""
     attempt, parent = child.attempt, child.attempt.claim.state
     start = child.start_command()
@@ -415,10 +424,10 @@ def _start(child: _ChildCall, previous: Previous | None) -> None:
     child.id, is_cleanup = start.id, attempt.cancellation.is_cleaning_up
 
     def begin(transaction: Transaction) -> Any:
-        child.key = 0  # this function runs again if its transaction is retried
+        child.row_key = 0  # this function runs again if its transaction is retried
         attempt.claim.record_in(transaction, entry)
         state = attempt.worker.start_child(transaction, start, parent, child.position, previous)
-        child.key = state.key
+        child.row_key = state.key
         parent_state = transaction.state(attempt.claim.key)
         # A cancel, pause or gate that came first has reached only the child runs that existed then.
         if parent_state.cancel == "cancelling" and not is_cleanup:
@@ -435,11 +444,11 @@ def _start(child: _ChildCall, previous: Previous | None) -> None:
             attempt.pump()
 
     # Until the commit, it is unknown whether a child run exists that can wake this run.
-    attempt.write_buffer.transact(begin, attempt.scheduler.expect(on_started, is_busy=True, for_outcome=False))
+    attempt.write_buffer.transact(begin, attempt.scheduler.track_work(on_started, is_busy=True, for_outcome=False))
     attempt.worker.remember_options(start.id, child.workflow.run_options)
 
 
-def _outcome(child: _ChildCall, stored_outcome: Any, recorded: Recorded | None) -> Any:
+def _result_or_raise(child: _ChildCall, stored_outcome: Any, recorded: Recorded | None) -> Any:
     """Return the child's result as its declared type, or raise its failure as a `ChildFailedError`.
 
     Args:
@@ -452,20 +461,20 @@ def _outcome(child: _ChildCall, stored_outcome: Any, recorded: Recorded | None) 
     workflow, position = child.workflow, child.position
     if outcome["status"] == "completed":
         description = f"result of child run {workflow.name}"
-        return load(
+        return load_or_stop(
             child.attempt, position, description, workflow.output.load, value_in(text, "result"), workflow.output
         )
     error = outcome.get("error") or {}
     failure = ChildFailedError(
         outcome["runId"], workflow.name, outcome["status"], error.get("type", ""), error.get("message", ""), position
     )
-    if recorded is not None and child.is_first_release(recorded):
-        first_release.restore_text(failure)
+    if recorded is not None and child.is_first_release_record(recorded):
+        first_release.restore_error_text(failure)
     failure.__cause__ = RecordedTraceback(error["traceback"]) if error.get("traceback") else None
     failure._cancel_reason = outcome.get("reason")
     child.attempt.local(RequestedDelays).note(position, error.get("details") or {})
     # The position tells a retry which operation to repeat. A terminal failure is not retried automatically.
     failure.__osp_position__ = position  # type: ignore[attr-defined]
-    failure.__osp_terminal__ = is_decided(outcome)  # type: ignore[attr-defined]
+    failure.__osp_terminal__ = is_terminal_outcome(outcome)  # type: ignore[attr-defined]
     note_items(failure, items_in(outcome.get("details")))
     raise failure

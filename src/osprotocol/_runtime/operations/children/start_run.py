@@ -18,7 +18,7 @@ from osprotocol._runtime.operations.children.run_call import RunCall, has_input
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, replay_outcome, take_reusable
 from osprotocol._runtime.operations.requests.uncertain_calls import ask_before_start
-from osprotocol._runtime.operations.requests.unread_rejections import pass_rejections
+from osprotocol._runtime.operations.requests.unread_rejections import settle_unread_rejections
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.json import decode, digest, encode
@@ -27,7 +27,7 @@ from osprotocol.errors import FencedError, IdempotencyConflictError, _prices
 from osprotocol.protocol.run import refuse_connection
 from osprotocol.workflow import Workflow
 
-_KEY_CHARACTERS = 12
+_KEY_DIGEST_LENGTH = 12
 """How many characters of the idempotency key's digest the call's digest includes."""
 
 
@@ -42,7 +42,7 @@ class _StartCall(RunCall):
 
     def __init__(self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes) -> None:
         key = workflow.run_options.idempotency_key
-        self.key_digest = "" if key is None else digest(encode(key).encode())[:_KEY_CHARACTERS]
+        self.key_digest = "" if key is None else digest(encode(key).encode())[:_KEY_DIGEST_LENGTH]
         super().__init__(attempt, position, workflow, data, self.key_digest)
         self.kind, self.name = "step", START_STEP + self.name
         self.note_generated_values()
@@ -95,7 +95,7 @@ async def start_run(
     refuse_connection(workflow.run_options)
     call = _StartCall(attempt, branch.next_position(), workflow, data)
     recorded = check_recorded(attempt, call.position, call)
-    await pass_rejections(attempt, branch, f"the start of {workflow.name}", is_new=recorded is None)
+    await settle_unread_rejections(attempt, branch, f"the start of {workflow.name}", is_new=recorded is None)
     if recorded is not None and recorded.completed is not None:
         return call.result_of(await replay_outcome(attempt, branch, call.position, recorded.completed))
     # In a retry, an earlier attempt may have made the same call, perhaps at another position.
@@ -105,7 +105,7 @@ async def start_run(
     if recorded is None:
         workflow.output.check()
         # If the call may repeat an earlier one although they differ, a person decides whether to start the run.
-        if (attempt.history.retry_event or attempt.matcher.provisional) and (
+        if (attempt.history.retry_event_number or attempt.matcher.provisional_matches) and (
             chosen_entry := await ask_before_start(attempt, branch, call, Codec(str, "the id of a run"), str)
         ):
             return call.result_of(chosen_entry)
@@ -115,12 +115,12 @@ async def start_run(
     await attempt.pass_boundary(branch, durable=False)
     # A record without an outcome means that the run exists, and only the call's outcome is missing.
     run_id = None if recorded is None else recorded.run_id
-    outcome = await _commit(call, branch) if run_id is None else call.entry("step.completed", run_id)
-    await attempt.journal.conclude(branch, outcome)
+    outcome = await _commit_start(call, branch) if run_id is None else call.entry("step.completed", run_id)
+    await attempt.journal.record_outcome(branch, outcome)
     return call.result_of(outcome)
 
 
-async def _commit(call: _StartCall, branch: Branch) -> c.Entry:
+async def _commit_start(call: _StartCall, branch: Branch) -> c.Entry:
     """Commit the new run together with the record of its id. Return the entry for the call's outcome, unwritten.
 
     If a run with the same idempotency key exists, the outcome is that run's id, or a failure if the two conflict.

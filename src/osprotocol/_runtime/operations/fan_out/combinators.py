@@ -20,25 +20,25 @@ from typing import Any, TypeAlias
 from osprotocol._foundation import limits
 from osprotocol._introspection.finished_frames import clear_finished_frames
 from osprotocol._lifecycle.formats import STOPPED_WORK
-from osprotocol._lifecycle.positions import after
+from osprotocol._lifecycle.positions import next_position
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
-from osprotocol._runtime.core.branches import BESIDE, Branch, BranchGroup, Join, causes_of
-from osprotocol._runtime.core.groups import stop
+from osprotocol._runtime.core.branches import RELATED_POSITIONS, Branch, BranchGroup, Join, causes_of
+from osprotocol._runtime.core.groups import stop_group
 from osprotocol._runtime.core.map_progress import MapProgress
-from osprotocol._runtime.core.pacing import FEW
+from osprotocol._runtime.core.pacing import MIN_BATCH_SIZE
 from osprotocol._runtime.failures import failed_items_of, is_terminal, note_items, summary_of
 from osprotocol._runtime.hosting.hosted import host, hosting
 from osprotocol._runtime.operations.steps.failed_items import item_repr
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol.errors import ChildFailedError, LimitExceededError, PartialFailureError, StepFailedError
 
-_WITH_CODE = ("ctx.first", "ctx.gather", "ctx.host")
+_OPERATIONS_WITH_CODE = ("ctx.first", "ctx.gather", "ctx.host")
 """The operations that may run workflow code of their own, unlike a single step or wait."""
-_FAILURES_SHOWN = 10
+_MAX_FAILURES_SHOWN = 10
 """The most failures in an exception group. A traceback of thousands is slow to format, and too long to read."""
 
-_Make: TypeAlias = Callable[[int], Coroutine[Any, Any, Any]]
+_OperationFactory: TypeAlias = Callable[[int], Coroutine[Any, Any, Any]]
 """A function that returns the operation for the branch with a given index, counted from 0."""
 
 
@@ -57,22 +57,22 @@ class FanOut(BranchGroup):
     """
 
     def __init__(self, attempt: Attempt, branch: Branch, size: int, *, stops: bool, is_race: bool = False) -> None:
-        check_size(size)
+        check_branch_count(size)
         super().__init__(branch.next_position(), size, stops=stops, is_race=is_race)
-        # `_left` counts the branches that have not ended, including those that have not started.
-        self._attempt, self._branch, self._left = attempt, branch, size
+        # `_unfinished_count` counts the branches that have not ended, including those that have not started.
+        self._attempt, self._calling_branch, self._unfinished_count = attempt, branch, size
         self.outcomes: list[Any] = [None] * size
         self.indexes = None if is_race else range(size)
         self._branches: list[Branch] = []
-        self._waiting: deque[int] = deque()
+        self._waiting_indexes: deque[int] = deque()
         """The indexes of the branches that wait for a slot under `max_concurrency`."""
-        self._wait: Join | None = None
+        self._join_wait: Join | None = None
         # `_is_closed`: a cancel has reached the group, so no more branches start. `_is_interrupted`: a branch has ended
         # without an outcome because it was stopped or unwound.
         self._is_closed = self._is_interrupted = False
 
     async def run(
-        self, make: _Make, max_concurrency: int | None = None, progress: MapProgress | None = None
+        self, make: _OperationFactory, max_concurrency: int | None = None, progress: MapProgress | None = None
     ) -> list[Any]:
         """Run all branches, and return `outcomes`. If a failure has stopped the group, raise that failure.
 
@@ -84,27 +84,27 @@ class FanOut(BranchGroup):
         Raises:
             BranchStopped: a group around this one has stopped the calling branch.
         """
-        attempt, branch, position = self._attempt, self._branch, self.position
+        attempt, branch, position = self._attempt, self._calling_branch, self.position
         if branch.is_stopped and branch.may_clean_up and branch.code:
             raise BranchStopped
-        self._slots, self._progress = max_concurrency or self.size, progress
+        self._max_concurrency, self._progress = max_concurrency or self.size, progress
         recorded, start_now = attempt.history.recorded, []
         for index in range(self.size):
             # A branch that is in the journal has already started: it needs no slot, even if the limit is now lower.
             if max_concurrency is not None and f"{position}.{index + 1}.1" not in recorded:
-                self._waiting.append(index)
+                self._waiting_indexes.append(index)
             else:
                 start_now.append(index)
-        self._begin(start_now, make, is_replayed=not attempt.cursor.is_over or f"{position}.1.1" in recorded)
-        self._begin_next(make)
+        self._start_branches(start_now, make, is_replayed=not attempt.cursor.is_over or f"{position}.1.1" in recorded)
+        self._start_waiting(make)
         try:
             await self._join()
         finally:
             # Let no more branches start. Also break the reference cycles, so that the outcomes are freed as soon as the
             # code drops them.
             self._branches.clear()
-            self._waiting.clear()
-            self._wait = None
+            self._waiting_indexes.clear()
+            self._join_wait = None
             # The code after the group may use the UUIDs and random numbers that the branches have generated.
             if attempt.caller.generated_values is not None:
                 attempt.caller.generated_values.join(position)
@@ -115,17 +115,21 @@ class FanOut(BranchGroup):
             raise self.failure
         return self.outcomes
 
-    def _spawn(self, index: int, make_operation: _Make) -> None:
+    def _spawn(self, index: int, make_operation: _OperationFactory) -> None:
         prefix = f"{self.position}.{index + 1}."
-        self._branches.append(self._attempt.spawn(self._run_branch(index, make_operation), prefix, self._branch, self))
+        self._branches.append(
+            self._attempt.spawn(self._run_branch(index, make_operation), prefix, self._calling_branch, self)
+        )
 
-    def _begin(self, indexes: list[int], make_operation: _Make, *, is_replayed: bool = False) -> None:
+    def _start_branches(
+        self, indexes: list[int], make_operation: _OperationFactory, *, is_replayed: bool = False
+    ) -> None:
         """Start the branches with these indexes.
 
         Many replayed branches would block the event loop, so the scheduler's pacer starts them over several iterations.
         While a pacer is active, all branches go through it, which keeps their order.
         """
-        if self._attempt.scheduler.pacer is not None or (is_replayed and len(indexes) > FEW):
+        if self._attempt.scheduler.pacer is not None or (is_replayed and len(indexes) > MIN_BATCH_SIZE):
             run_in_context = copy_context().run
             self._attempt.scheduler.pace(
                 partial(run_in_context, self._spawn, index, make_operation) for index in indexes
@@ -134,40 +138,40 @@ class FanOut(BranchGroup):
             for index in indexes:
                 self._spawn(index, make_operation)
 
-    def _begin_next(self, make_operation: _Make) -> None:
+    def _start_waiting(self, make_operation: _OperationFactory) -> None:
         """Start waiting branches in the free slots. If the group is ending, drop the waiting branches instead."""
-        waiting = self._waiting
+        waiting = self._waiting_indexes
         if self.is_stopped or self._is_closed or self._attempt.claim.is_over:
-            self._left -= len(waiting)
+            self._unfinished_count -= len(waiting)
             waiting.clear()
         if waiting:
             # The running branches are those that have not ended and are not waiting.
-            free_slots = len(waiting) - self._left + self._slots
-            self._begin([waiting.popleft() for _ in range(min(len(waiting), free_slots))], make_operation)
+            free_slots = len(waiting) - self._unfinished_count + self._max_concurrency
+            self._start_branches([waiting.popleft() for _ in range(min(len(waiting), free_slots))], make_operation)
 
-    async def _run_branch(self, index: int, make_operation: _Make) -> None:
+    async def _run_branch(self, index: int, make_operation: _OperationFactory) -> None:
         """Await one operation as the body of its branch, store its outcome, and stop the group if that is due."""
         attempt = self._attempt
-        branch = attempt.scheduler.branch_here()
+        branch = attempt.scheduler.current_branch()
         assert branch is not None
         try:
             if attempt.claim.is_over:
                 raise Unwind
             operation = make_operation(index)
-            if not isinstance(operation, ContextOperation) or operation.call_name in _WITH_CODE:
+            if not isinstance(operation, ContextOperation) or operation.call_name in _OPERATIONS_WITH_CODE:
                 self.has_code = self.size > 1
             if hosting.get() is not None and not isinstance(operation, ContextOperation):
                 # Inside `ctx.host`, a coroutine may create tasks of its own, so it has to be hosted too.
                 operation = ContextOperation(attempt, "ctx.host", host, operation, None)
             if type(operation) is not ContextOperation:
-                branch.run_code(operation)
+                branch.set_code(operation)
             has_lost_before = self.is_race and self._has_lost_before(branch)
             self.outcomes[index] = await operation
             if self.is_race and not self.is_stopped:
                 if has_lost_before:
                     self._warn_of_new_winner(branch)
                 self.winner = index
-                stop(attempt, self)
+                stop_group(attempt, self)
         except (BranchStopped, Unwind) as signal:
             self._is_interrupted = True
             # Free the operations that the code has created and never awaited. Freed later, they would be reported as a
@@ -184,7 +188,7 @@ class FanOut(BranchGroup):
         """Return whether an earlier attempt continued past this race without an outcome from `branch`."""
         history, first_position = self._attempt.history, f"{branch.prefix}1"
         has_outcome = history.reusable.at(first_position) or self._attempt.journal.has_outcome(first_position)
-        return bool(history.reusable.at(after(self.position))) and not has_outcome
+        return bool(history.reusable.at(next_position(self.position))) and not has_outcome
 
     def _warn_of_new_winner(self, branch: Branch) -> None:
         """Warn if a request or message wins a race that it lost before the retry."""
@@ -204,25 +208,27 @@ class FanOut(BranchGroup):
             return
         if should_stop and not self.is_stopped:
             self.failure = error
-            stop(attempt, self)
+            stop_group(attempt, self)
         elif branch.cancelled_at or (branch.code and self.is_stopped):
-            self._note_stopped_by(branch, error)
+            self._on_stopped_branch_error(branch, error)
 
-    def _on_end(self, branch: Branch, make_operation: _Make) -> None:
+    def _on_end(self, branch: Branch, make_operation: _OperationFactory) -> None:
         """Count a branch as ended, start the next waiting one, and resume the caller after the last."""
         attempt = self._attempt
         # If this branch called `ctx.continue_with` but that does not end the chapter, forget the call.
-        if (continuing := attempt.cursor.continuing) and not isinstance(self.failure, ChapterEnded):
-            attempt.cursor.set_continuing(position for position in continuing if not position.startswith(branch.prefix))
-        self._left -= 1
+        if (continuing := attempt.cursor.continue_positions) and not isinstance(self.failure, ChapterEnded):
+            attempt.cursor.set_continue_positions(
+                position for position in continuing if not position.startswith(branch.prefix)
+            )
+        self._unfinished_count -= 1
         if self._progress is not None:
-            self._progress.count()
-        self._begin_next(make_operation)
-        if self._left == 0 and self._wait is not None:
+            self._progress.count_item()
+        self._start_waiting(make_operation)
+        if self._unfinished_count == 0 and self._join_wait is not None:
             if attempt.scheduler.pacer is None:
-                attempt.scheduler.resolve(self._wait)
+                attempt.scheduler.resolve(self._join_wait)
             else:  # after the branches that are already queued to start
-                attempt.scheduler.pace([partial(attempt.scheduler.resolve, self._wait)])
+                attempt.scheduler.pace([partial(attempt.scheduler.resolve, self._join_wait)])
 
     def _close(self) -> list[Branch]:
         """Let no more branches start, and return the started branches, so that a cancel can be passed on to them."""
@@ -232,31 +238,31 @@ class FanOut(BranchGroup):
     async def _join(self) -> None:
         """Wait until all branches have ended, even after a cancel. Then raise that cancel, if there was one."""
         cancel: BaseException | None = None
-        while self._left:
-            self._wait = Join(self._close)
+        while self._unfinished_count:
+            self._join_wait = Join(self._close)
             try:
-                await self._attempt.scheduler.wait_on(self._branch, self._wait)
+                await self._attempt.scheduler.wait_on(self._calling_branch, self._join_wait)
             except asyncio.CancelledError as error:
                 cancel = error
                 # The scheduler passes its own cancels on to the branches. A cancel from asyncio, such as that of
                 # `asyncio.timeout`, cancels only the wait, and has to be passed on here.
-                for other in self._close() if self._wait.cancelled() else ():
+                for other in self._close() if self._join_wait.cancelled() else ():
                     self._attempt.scheduler.cancel_branch(other)
         if cancel is not None:
             raise cancel
 
-    def _note_stopped_by(self, branch: Branch, error: BaseException) -> None:
+    def _on_stopped_branch_error(self, branch: Branch, error: BaseException) -> None:
         """Handle the error with which the code of a stopped branch ends. The group does not raise that error."""
         self._is_interrupted = True
         clear_finished_frames(error)  # frees unawaited operations, as in `_run_branch`
         # Attach this branch's failed operations to the group's failure, so that a retry repeats them too.
         if self.failure is not None and not self.is_race:
-            vars(self.failure).setdefault(BESIDE, []).extend(causes_of(error, {id(self.failure)}))
+            vars(self.failure).setdefault(RELATED_POSITIONS, []).extend(causes_of(error, {id(self.failure)}))
         if branch.cancelled_at and isinstance(error, Exception):
             self._attempt.claim.warn_once(f"the cleanup of a stopped branch failed: {summary_of(error)}")
 
 
-class Map(FanOut):
+class MapGroup(FanOut):
     """The group of a `ctx.map`. `order` has the index of each branch's item, which differs only for a set."""
 
     is_map = True
@@ -266,7 +272,7 @@ class Map(FanOut):
         self.indexes = order
 
 
-class FinishingMap(Map):
+class FinishingMapGroup(MapGroup):
     """The group of a `ctx.map(..., finish=True)`, which runs every item and then reports all failures together."""
 
     def _on_error(self, branch: Branch, error: BaseException) -> None:
@@ -276,14 +282,16 @@ class FinishingMap(Map):
         super()._on_error(branch, error)
 
 
-def check_size(size: int) -> None:
+def check_branch_count(size: int) -> None:
     """Raise `LimitExceededError` if a group would have more branches than the limit allows."""
     limit = limits.BRANCHES_PER_GATHER
     if size > limit:
         raise LimitExceededError("branches of ctx.gather or ctx.map", size, "BRANCHES_PER_GATHER", limit)
 
 
-def check_finished(run_id: str, mapped: Callable[..., Any], items: Sequence[Any], outcomes: list[Any]) -> list[Any]:
+def raise_if_any_failed(
+    run_id: str, mapped: Callable[..., Any], items: Sequence[Any], outcomes: list[Any]
+) -> list[Any]:
     """Return the outcomes of a `ctx.map(..., finish=True)` if none of them is a failure.
 
     Args:
@@ -299,18 +307,18 @@ def check_finished(run_id: str, mapped: Callable[..., Any], items: Sequence[Any]
     if not failures:
         return outcomes
     summaries = tuple(
-        (index, item_repr(mapped, items[index], failure), _summary(failure)) for index, failure in failures
+        (index, item_repr(mapped, items[index], failure), _failure_summary(failure)) for index, failure in failures
     )
     error = PartialFailureError(run_id, len(items), summaries)
     error.results = outcomes
     error.__osp_terminal__ = all(is_terminal(failure) for _, failure in failures)  # type: ignore[attr-defined]
-    shown = [failure for _, failure in failures[:_FAILURES_SHOWN]]
+    shown = [failure for _, failure in failures[:_MAX_FAILURES_SHOWN]]
     cause = ExceptionGroup(f"{len(shown)} of the {len(failures)} failures", shown)
     note_items(error, failed_items_of(cause))
     raise error from cause
 
 
-def _summary(error: Exception) -> str:
+def _failure_summary(error: Exception) -> str:
     """Return a short description of an item's failure, for `PartialFailureError`."""
     if isinstance(error, ChildFailedError) and error._cancel_reason and not error.error_type:
         return f"cancelled: {error._cancel_reason}"

@@ -11,7 +11,13 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from osprotocol._runtime.calls.compare import Difference, MatchResult
-from osprotocol._runtime.calls.describe import Arguments, arguments_digest, child_digest, old_child_digest, unpacked
+from osprotocol._runtime.calls.describe import (
+    Arguments,
+    arguments_digest,
+    child_digest,
+    old_child_digest,
+    unwrap_partial,
+)
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.operations.callees import starts_runs, workflow_call
@@ -24,18 +30,19 @@ from osprotocol.errors import InvalidOptionError, InvalidValueError
 from osprotocol.workflow import step_definition
 
 
-class _Item(NamedTuple):
+class _ItemCall(NamedTuple):
     """The call that `ctx.map` makes for one item.
 
     Attributes:
         digests: the digests that a record of this call may have: the current form, then those of earlier releases.
         match_result: compares the call with a record that has none of these digests.
-        is_visible: whether the digest covers the whole item, so that items with equal digests are interchangeable.
+        is_fully_digested: whether the digest covers the whole item, so that items with equal digests are
+            interchangeable.
     """
 
     digests: tuple[str, ...]
     match_result: Callable[[Recorded], MatchResult]
-    is_visible: bool = True
+    is_fully_digested: bool = True
 
 
 def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], values: list[Any]) -> list[int]:
@@ -53,7 +60,7 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
     """
     item_of = _child_item if starts_runs(fn) else _step_item
     items = [item_of(attempt, fn, value) for value in values]
-    opaque_digests = [item.digests[0] for item in items if not item.is_visible]
+    opaque_digests = [item.digests[0] for item in items if not item.is_fully_digested]
     # A map that is already in the journal is not rejected, so that its run can continue.
     if len(set(opaque_digests)) < len(opaque_digests) and not attempt.history.has_passed(position):
         raise InvalidOptionError("ctx.map", "cannot put a set in order whose objects look the same; pass a list")
@@ -76,7 +83,7 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
                 unmatched_by_branch[branch_index] = recorded
     # Then give each other recorded branch the most similar of the remaining items.
     for branch_index, recorded in unmatched_by_branch.items():
-        closest = _closest(attempt, recorded, {index: items[index] for index in remaining}, branch_index)
+        closest = _closest_item(attempt, recorded, {index: items[index] for index in remaining}, branch_index)
         if closest is not None:
             index_by_branch[branch_index] = closest
             del remaining[closest]
@@ -87,7 +94,9 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
     ]
 
 
-def _closest(attempt: Attempt, recorded: Recorded, item_by_index: dict[int, _Item], branch_index: int) -> int | None:
+def _closest_item(
+    attempt: Attempt, recorded: Recorded, item_by_index: dict[int, _ItemCall], branch_index: int
+) -> int | None:
     """Return the index of the item that best matches a record whose digest no item has; None if none matches.
 
     The digest differs if, for example, a deploy has changed the items' types or attributes.
@@ -109,34 +118,34 @@ def _closest(attempt: Attempt, recorded: Recorded, item_by_index: dict[int, _Ite
     raise Unwind
 
 
-def _step_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
+def _step_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _ItemCall:
     """Describe the call of the step `fn` with one item."""
-    function, args, kwargs = unpacked(fn, (value,), {})
+    function, args, kwargs = unwrap_partial(fn, (value,), {})
     identity = attempt.caller.identify(step_definition(function), Arguments(args, kwargs))
     arguments = identity.arguments
 
     def match_result(recorded: Recorded) -> MatchResult:
         has_same_arguments = recorded.digest is None or arguments.differing(recorded.fingerprint) is None
         return (
-            max(MatchResult.CHANGED, identity.match_result(recorded, in_place=True))
+            max(MatchResult.CHANGED, identity.compare(recorded, in_place=True))
             if has_same_arguments
             else MatchResult.OTHER
         )
 
     old_digests = arguments.old_digests if attempt.history.recorded else ()
     old_with_parts = (format_fingerprint(Fingerprint(digest, identity.fingerprint.parts)) for digest in old_digests)
-    return _Item((identity.digest, *old_digests, *old_with_parts), match_result, identity.is_visible)
+    return _ItemCall((identity.digest, *old_digests, *old_with_parts), match_result, identity.is_fully_comparable)
 
 
-def _child_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
+def _child_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _ItemCall:
     """Describe the child run of the workflow or task `fn` with one item."""
     workflow, args, kwargs = workflow_call(fn, (value,), {})
     try:
         data = workflow.parameters.dump_with_losses(args, kwargs)[0]  # the item's branch reports the losses
     except InvalidValueError:  # the item's branch fails with this error later
-        return _Item((arguments_digest((value,), {}),), lambda _: MatchResult.OTHER)
+        return _ItemCall((arguments_digest((value,), {}),), lambda _: MatchResult.OTHER)
     digests = child_digest(workflow, data), old_child_digest(data), first_release.child_digest(without_metadata(data))
-    return _Item(
+    return _ItemCall(
         digests,
         lambda recorded: MatchResult.SAME if has_input(attempt, recorded, workflow, data) else MatchResult.OTHER,
     )

@@ -13,14 +13,14 @@ from typing import Any
 from osprotocol._runtime.calls.compare import AcceptAs, Difference
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.signals import Unwind
-from osprotocol._runtime.stored.events import RENAME
+from osprotocol._runtime.stored.events import ACCEPTED_RENAME
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.serialization.codec import Codec
-from osprotocol._values.serialization.ignored_fields import Rename, renamed_fields, renamed_keys
+from osprotocol._values.serialization.ignored_fields import SuspectedRename, renamed_fields, renamed_keys
 from osprotocol._values.serialization.provenance import Provenance, provenance_of
 
 
-def check_type(
+def check_type_change(
     attempt: Attempt, key: str, codec: Codec[Any], data: str | bytes, value: Any, receiver: Provenance | None = None
 ) -> None:
     """Stop the run if a stored value has changed its meaning under its current type.
@@ -39,11 +39,11 @@ def check_type(
     Raises:
         Unwind: a union has lost the value's class, or a field was renamed and nobody has accepted that.
     """
-    members, provenance = codec.prepare().members, receiver or provenance_of(data)
+    members, provenance = codec.prepare().declared_classes, receiver or provenance_of(data)
     if provenance.checksum == members.checksum:
         return
     # Rivals are classes that compete with another member of a union. Without any, no class can be read as another.
-    may_confuse_members = provenance.checksum and (provenance.rivals or members.rivals)
+    may_confuse_members = provenance.checksum and (provenance.competing_classes or members.competing_classes)
     for class_name in members.tag(decode(data), provenance) if may_confuse_members else ():
         # Ignore a class that only the sender had, and that the receiving type never declared.
         if receiver is None or class_name in provenance.keys_by_class:
@@ -56,7 +56,7 @@ def check_type(
             )
             raise Unwind
     for rename in renamed_fields(codec, data, value, provenance, is_received=receiver is not None):
-        difference = _difference(key, codec.what, rename)
+        difference = _rename_difference(key, codec.what, rename)
         if not rename.is_proven:
             attempt.claim.warn_once(f"{difference.text}. {difference.remedy}")
         elif difference.accept not in attempt.history.accepts.renames:
@@ -67,28 +67,30 @@ def check_type(
 def warn_of_renamed_keys(attempt: Attempt, key: str, codec: Codec[Any], data: str | bytes, value: Any) -> None:
     """Warn if a TypedDict in a result ignores a stored key and lacks an optional one, which suggests a rename.
 
-    The arguments are those of `check_type`.
+    The arguments are those of `check_type_change`.
     """
     for rename in renamed_keys(codec, data, value):
-        difference = _difference(key, codec.what, rename, "be missing")
+        difference = _rename_difference(key, codec.what, rename, "be missing")
         attempt.claim.warn_once(f"{difference.text}. {difference.remedy}")
 
 
-def _difference(key: str, what: str, rename: Rename, effect: str = "take its default") -> Difference:
+def _rename_difference(key: str, what: str, rename: SuspectedRename, effect: str = "take its default") -> Difference:
     """Describe a suspected rename, with the alias declaration that would fix it.
 
     `what` names the stored value, and `effect` completes the sentence "the new field would ...".
     """
-    old_names, new_names = ", ".join(rename.lost), ", ".join(rename.keys_by_defaulted)
-    is_unambiguous = len(rename.lost) == len(rename.keys_by_defaulted) == 1
-    former_name = rename.lost[0] if is_unambiguous else "ITS OLD NAME"
+    old_names, new_names = ", ".join(rename.unread_keys), ", ".join(rename.keys_by_defaulted_field)
+    is_unambiguous = len(rename.unread_keys) == len(rename.keys_by_defaulted_field) == 1
+    former_name = rename.unread_keys[0] if is_unambiguous else "ITS OLD NAME"
     declarations = "; ".join(
         f"{name}: Annotated[..., Field(validation_alias=AliasChoices({', '.join(map(encode, [*keys, former_name]))}))]"
-        for name, keys in rename.keys_by_defaulted.items()
+        for name, keys in rename.keys_by_defaulted_field.items()
     )
     text = f"The stored {what} has {old_names}, which {rename.owner} no longer reads, and {new_names} would {effect}"
     remedy = f"If you renamed a field of {rename.owner}, declare it as {declarations}"
     recorded, asked = f"a {rename.owner} with {old_names}", f"a {rename.owner} with {new_names}"
-    problems = [{"path": f"{rename.path}.{name}", "message": "is not a field of its type"} for name in rename.lost]
-    accept = AcceptAs(RENAME, digest(f"{recorded} {asked}".encode()))
+    problems = [
+        {"path": f"{rename.path}.{name}", "message": "is not a field of its type"} for name in rename.unread_keys
+    ]
+    accept = AcceptAs(ACCEPTED_RENAME, digest(f"{recorded} {asked}".encode()))
     return Difference(key, recorded, asked, text, {"problems": problems}, accept, remedy=remedy)

@@ -25,7 +25,7 @@ from osprotocol._runtime.stored.events import PATCH
 from osprotocol._runtime.stored.markers import DeclinedPatch, OldCode
 
 
-class _Evidence(Enum):
+class _PatchEvidence(Enum):
     """What the history says about a patch at one position."""
 
     NEW_CODE = auto()
@@ -44,13 +44,13 @@ class Patch:
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._first: SourceLine | None = None
+        self._leading_line: SourceLine | None = None
         """The leading line; None until the first call."""
-        self._answers: defaultdict[str | None, list[bool]] = defaultdict(list)
+        self._answers_by_prefix: defaultdict[str | None, list[bool]] = defaultdict(list)
         """The answers of the leading line, by branch prefix. The key None has those of all branches."""
-        self._read: dict[tuple[SourceLine, str | None], int] = {}
-        """For each other line and key of `_answers`, how many of those answers the line has already been compared
-        with."""
+        self._read_counts: dict[tuple[SourceLine, str | None], int] = {}
+        """For each other line and key of `_answers_by_prefix`, how many of those answers the line has already been
+        compared with."""
 
     def answer(self, attempt: Attempt, branch: Branch) -> bool:
         """Return whether the branch takes the new code before its next operation, and record a new True answer.
@@ -63,50 +63,52 @@ class Patch:
         evidence = self._evidence_at(attempt, position)
         # A patch that was added after its new code was deployed has no record. `attempt.assumed` lets a replay check
         # try such a patch as True, and `decline` notes the candidates for that.
-        answer = evidence is not _Evidence.OLD_CODE or self._name in attempt.assumed
+        answer = evidence is not _PatchEvidence.OLD_CODE or self._name in attempt.assumed
         if not answer:
-            attempt.cursor.decline(self._name, position)
-        if self._leads(line):
-            if evidence is _Evidence.NONE and self._may_have_passed_before_retry(attempt):
+            attempt.cursor.decline_patch(self._name, position)
+        if self._is_leading(line):
+            if evidence is _PatchEvidence.NONE and self._may_have_passed_before_retry(attempt):
                 attempt.journal.mark(position, DeclinedPatch(self._name))
                 answer = False
             self._remember(line, branch, answer)
-        elif (leading_answers := self._unread(line, branch)) != {answer}:
-            return self._follow_first_line(attempt, position, line, leading_answers)
-        if answer and evidence is not _Evidence.NEW_CODE:
+        elif (leading_answers := self._take_leading_answers(line, branch)) != {answer}:
+            return self._follow_leading_line(attempt, position, line, leading_answers)
+        if answer and evidence is not _PatchEvidence.NEW_CODE:
             attempt.history.note_patch(position, self._name)
             attempt.journal.record(c.Entry(PATCH, position, self._name))
         return answer
 
-    def _evidence_at(self, attempt: Attempt, position: str) -> _Evidence:
+    def _evidence_at(self, attempt: Attempt, position: str) -> _PatchEvidence:
         """Return whether the run has taken the new or the old code at a position, as far as the history shows.
 
         If a crashed worker may have begun a step of the old code there, this also records that the patch stays False.
         """
         history = attempt.history
         if (position, self._name) in history.patches:
-            return _Evidence.NEW_CODE
+            return _PatchEvidence.NEW_CODE
         if history.crashes and attempt.crashes_at(position):
             attempt.write_buffer.require_format(SAFE_RECOVERY)
             attempt.journal.mark(position, OldCode(self._name))
         if history.markers.has(position, OldCode(self._name)) or history.has_passed(position):
-            return _Evidence.OLD_CODE
+            return _PatchEvidence.OLD_CODE
         if attempt.sagas is not None and attempt.sagas.is_being_undone(position):
-            return _Evidence.OLD_CODE  # the old code has left the saga's block here without another record
-        return _Evidence.NONE
+            return _PatchEvidence.OLD_CODE  # the old code has left the saga's block here without another record
+        return _PatchEvidence.NONE
 
-    def _leads(self, line: SourceLine) -> bool:
+    def _is_leading(self, line: SourceLine) -> bool:
         """Return whether `line` is the leading line, or precedes it in the same function and so replaces it."""
-        first = self._first or line
+        first = self._leading_line or line
         return line.code is first.code and line.number <= first.number
 
     def _remember(self, line: SourceLine, branch: Branch, answer: bool) -> None:
         """Make `line` the leading line, and keep its answer for the other lines to agree with."""
-        self._first = line
-        for prefix in (branch.own_prefix, None):
-            self._answers[prefix].append(answer)
+        self._leading_line = line
+        for prefix in (branch.base_prefix, None):
+            self._answers_by_prefix[prefix].append(answer)
 
-    def _follow_first_line(self, attempt: Attempt, position: str, line: SourceLine, leading_answers: set[bool]) -> bool:
+    def _follow_leading_line(
+        self, attempt: Attempt, position: str, line: SourceLine, leading_answers: set[bool]
+    ) -> bool:
         """Return the answer for another line, whose own evidence disagrees with the `leading_answers`.
 
         If the leading line has only answered False, this line follows it, and that is recorded. If it has answered
@@ -119,7 +121,7 @@ class Patch:
         if is_recorded and not attempt.history.markers.has(position, declined):
             return True  # repeat the answer of a release up to 0.2.0, whose lines did not have to agree
         if True in leading_answers:
-            self._stop(attempt, position, self._first or line, line)
+            self._stop_for_disagreement(attempt, position, self._leading_line or line, line)
         attempt.journal.mark(position, declined)
         return False
 
@@ -139,16 +141,18 @@ class Patch:
         )
         return any(record.code != attempt.claim.workflow.code for record in completed_calls)
 
-    def _unread(self, line: SourceLine, branch: Branch | None) -> set[bool]:
+    def _take_leading_answers(self, line: SourceLine, branch: Branch | None) -> set[bool]:
         """Return the leading line's answers since `line` last ran, or else its latest answer, and mark them as read."""
-        while branch is not None and branch.own_prefix not in self._answers:
+        while branch is not None and branch.base_prefix not in self._answers_by_prefix:
             branch = branch.parent
-        prefix = None if branch is None else branch.own_prefix
-        answers, read_count = self._answers[prefix], self._read.get((line, prefix), 0)
-        self._read[line, prefix] = len(answers)
+        prefix = None if branch is None else branch.base_prefix
+        answers, read_count = self._answers_by_prefix[prefix], self._read_counts.get((line, prefix), 0)
+        self._read_counts[line, prefix] = len(answers)
         return set(answers[read_count:] or answers[-1:])
 
-    def _stop(self, attempt: Attempt, position: str, leading_line: SourceLine, line: SourceLine) -> NoReturn:
+    def _stop_for_disagreement(
+        self, attempt: Attempt, position: str, leading_line: SourceLine, line: SourceLine
+    ) -> NoReturn:
         """Stop the run with a mismatch which says that two lines cannot agree, and raise `Unwind`."""
         call = f"ctx.patched({self._name!r})"
         lead, later = leading_line.location, line.location

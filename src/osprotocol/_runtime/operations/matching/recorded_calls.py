@@ -4,7 +4,7 @@
 operation first calls `check_recorded`, which stops the run with a *mismatch* if another call is recorded at its
 position. If the record has an outcome, `replay_outcome` delivers that in journal order. If there is no record,
 `take_reusable` looks among the *reusable* records: those of earlier attempts that a retry has removed from their
-positions. `load` turns a stored value into its current type.
+positions. `load_or_stop` turns a stored value into its current type.
 """
 
 from __future__ import annotations
@@ -18,16 +18,16 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY, STABLE_REPLAY
 from osprotocol._lifecycle.positions import group_of, host_of
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.calls.compare import Conflict, difference_of, is_edit_of, misfit
+from osprotocol._runtime.calls.compare import Conflict, difference_of, is_edit_of, type_mismatch
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
-from osprotocol._runtime.operations.lookups import fetch_now, fetched
-from osprotocol._runtime.operations.matching.changed_types import check_type, warn_of_renamed_keys
+from osprotocol._runtime.operations.lookups import await_large_value, read_large_value_now
+from osprotocol._runtime.operations.matching.changed_types import check_type_change, warn_of_renamed_keys
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.stored.events import ACCEPTED
-from osprotocol._values.large import expanded, has_large_value
+from osprotocol._values.large import expand_placeholder, has_large_value
 from osprotocol._values.serialization.codec import Codec
 
 T = TypeVar("T")
@@ -51,7 +51,7 @@ def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Reco
             before any further effect.
     """
     matcher = attempt.matcher
-    loose_matches_before = matcher.loose
+    loose_matches_before = matcher.loose_match_count
     comparison = matcher.compare(position, call)
     if comparison is None:
         if attempt.history.crashes:
@@ -59,7 +59,7 @@ def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Reco
         return None
     if isinstance(comparison, Conflict):
         return _settle_conflict(attempt, call, comparison)
-    is_loose_match = matcher.loose > loose_matches_before
+    is_loose_match = matcher.loose_match_count > loose_matches_before
     # A loose match has ignored an argument or a sleep's duration. If a patch was False only because it has no record,
     # the patch's other path may match exactly. Treat this as a conflict, so that a replay check tries that path.
     if is_loose_match and attempt.may_have_late_patch():
@@ -89,7 +89,7 @@ def _settle_conflict(attempt: Attempt, call: OperationCall, conflict: Conflict) 
             attempt.write_buffer.require_format(SAFE_RECOVERY)
         attempt.matcher.replace(recorded.position)
         return None
-    difference = difference_of(conflict, call, attempt.caller, partial(fetch_now, attempt))
+    difference = difference_of(conflict, call, attempt.caller, partial(read_large_value_now, attempt))
     if not attempt.passes_over(difference):
         attempt.stop_for_mismatch(difference)
         raise Unwind
@@ -125,13 +125,13 @@ def _may_be_renumbered(attempt: Attempt, position: str, call: OperationCall) -> 
 async def replay_outcome(attempt: Attempt, branch: Branch, position: str, outcome: Event) -> Event:
     """Wait until a recorded outcome is next in journal order, and return it with its large value loaded."""
     if outcome.value is not None and has_large_value(outcome.value):
-        outcome = outcome._replace(value=await fetched(attempt, branch, outcome.value))
-    if not attempt.journal.replayed(branch, position):
-        await attempt.scheduler.outcome(branch, position)
+        outcome = outcome._replace(value=await await_large_value(attempt, branch, outcome.value))
+    if not attempt.journal.try_replay(branch, position):
+        await attempt.scheduler.wait_for_outcome(branch, position)
     return outcome
 
 
-def load(
+def load_or_stop(
     attempt: Attempt, key: str, what: str, decode_data: Callable[[D], T], data: D, declared: Codec[Any] | None = None
 ) -> T:
     """Decode stored data as its current type, and stop the run with a mismatch if it no longer fits.
@@ -152,14 +152,14 @@ def load(
     try:
         value = decode_data(data)
     except Exception as error:  # noqa: BLE001 - a type of the user's may raise anything
-        attempt.stop_for_mismatch(misfit(key, what, error))
+        attempt.stop_for_mismatch(type_mismatch(key, what, error))
         raise Unwind from None
     if declared is not None and declared.has_classes:
-        check_type(attempt, key, declared, expanded(cast(str, data)), value)
+        check_type_change(attempt, key, declared, expand_placeholder(cast(str, data)), value)
     if declared is not None and declared.has_optional_keys:
         recorded = attempt.history.recorded.get(key)
         if recorded is None or not attempt.caller.has_written(recorded):
-            warn_of_renamed_keys(attempt, key, declared, expanded(cast(str, data)), value)
+            warn_of_renamed_keys(attempt, key, declared, expand_placeholder(cast(str, data)), value)
     return value
 
 
@@ -173,7 +173,7 @@ async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: O
     await attempt.pass_boundary(branch, durable=False)
     # The hosted code has departed from the earlier attempt. With the old approval, the step that was approved would be
     # executed a second time.
-    if call.kind == "request" and host_of(position) in attempt.matcher.diverged:
+    if call.kind == "request" and host_of(position) in attempt.matcher.diverged_hosts:
         return None
     reusable = attempt.matcher.take_moved_answer(position, call) if call.kind == "request" else None
     if reusable is not None:
@@ -194,17 +194,17 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
         return
     _note_reuse(attempt, position, reused)
     if has_large_value(reused.completed.value):
-        reused.set_value(await fetched(attempt, branch, reused.completed.value))
+        reused.set_value(await await_large_value(attempt, branch, reused.completed.value))
     # The entry has no start time, which shows a reader of the journal that nothing was executed here.
     outcome = reused.completed
     entry = c.Entry(outcome.type, position, reused.name, reused.stored_digest, None, outcome.value, title=outcome.title)
     # The call has lost a race before. Its outcome is available at once now, so it would beat a sleep that starts again.
     # Wait until another branch wins and stops this one.
-    if reused.details.lost_race and not branch.is_stopped and branch.hold_back():
+    if reused.details.lost_race and not branch.is_stopped and branch.concede_race():
         with suppress(BranchStopped):
             await attempt.scheduler.wait_on(branch, Wait())
-    await attempt.outcome_queue.await_old_turn(branch, outcome)
-    await attempt.journal.conclude(branch, entry)
+    await attempt.outcome_queue.await_original_turn(branch, outcome)
+    await attempt.journal.record_outcome(branch, entry)
 
 
 def _note_reuse(attempt: Attempt, position: str, reused: Recorded) -> None:

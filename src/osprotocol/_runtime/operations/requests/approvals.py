@@ -14,7 +14,7 @@ from typing import Any
 from osprotocol._introspection.call_sites import CallSite
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, payload_of
-from osprotocol._lifecycle.eligibility import involves, is_from, required_approvals_of, verdict_of
+from osprotocol._lifecycle.eligibility import involves, is_from_approver, required_approvals_of, verdict_of
 from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.request_checks import (
     approval_of,
@@ -24,24 +24,24 @@ from osprotocol._lifecycle.request_checks import (
     check_prompt,
     rules_of,
 )
-from osprotocol._lifecycle.rules import parse_rules, text_of
+from osprotocol._lifecycle.rules import encode_rules, parse_rules
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.snapshot import request_of
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.operations.matching.recorded_calls import load
+from osprotocol._runtime.operations.matching.recorded_calls import load_or_stop
 from osprotocol._runtime.operations.requests.ask import RequestCall, ask
-from osprotocol._runtime.operations.requests.unread_rejections import observe
+from osprotocol._runtime.operations.requests.unread_rejections import observe_denied_approval
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._store import decisions
 from osprotocol._store.transaction import Transaction
 from osprotocol._text.changes import conversions_between, summary
-from osprotocol._values.attachments import WithFiles
+from osprotocol._values.attachments import PayloadWithFiles
 from osprotocol._values.identity.content import canonical
-from osprotocol._values.identity.sets import unsorted
+from osprotocol._values.identity.sets import call_without_sorting
 from osprotocol._values.json import decode, encode
 from osprotocol._values.serialization.encrypted_fields import with_random_parts
 from osprotocol._values.type_metadata import metadata_for, metadata_of, notes_in, without_metadata
@@ -52,7 +52,7 @@ from osprotocol.errors import (
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.request import Approval
 
-_AS_GIVEN = "given"
+_AS_GIVEN_KEY = "given"
 """The key in an outcome's type metadata which says that the code gets unedited fields exactly as it passed them.
 
 Outcomes without it, such as those of earlier releases, are validated as a whole.
@@ -63,11 +63,11 @@ class _ApprovalCall(RequestCall):
     """One call of `ctx.wait_for_approval`.
 
     Attributes:
-        shown: the JSON of the payload, as approvers see it.
+        payload_json: the JSON of the payload, as approvers see it.
         editable: the type and schema that an edited payload must fit; None if the payload cannot be edited.
     """
 
-    __slots__ = ("editable", "shown")
+    __slots__ = ("editable", "payload_json")
     _name = "approval"
     config: ApprovalConfig
 
@@ -75,9 +75,11 @@ class _ApprovalCall(RequestCall):
         self, attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any
     ) -> None:
         # Release 0.1 did not sort sets, and its digest covers the payload's JSON.
-        serialize = partial(unsorted, approval_text) if attempt.claim.state.is_from_first_release else approval_text
-        self.shown = serialize(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
-        self.editable = None if edit is None else Editable(edit, self.shown, payload)
+        serialize = (
+            partial(call_without_sorting, approval_text) if attempt.claim.state.is_from_first_release else approval_text
+        )
+        self.payload_json = serialize(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
+        self.editable = None if edit is None else Editable(edit, self.payload_json, payload)
         position = branch.next_position()
         # The journal has a digest of this tuple. Later options are added only when they are set, so that the digests of
         # existing records stay valid.
@@ -93,9 +95,9 @@ class _ApprovalCall(RequestCall):
         )
         super().__init__(attempt, position, (message, payload), rules, config)
 
-    def as_in_0_1(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
+    def first_release_parts(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
         """Return what release 0.1 digested for this call: the message, the payload's JSON and the first five rules."""
-        return (self.prompt, self.shown and without_metadata(self.shown), *rules[:5])
+        return (self.prompt, self.payload_json and without_metadata(self.payload_json), *rules[:5])
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         """Compare as for any request, and also report a recorded decision that this code must not act on.
@@ -109,25 +111,25 @@ class _ApprovalCall(RequestCall):
         # A request with the same text may be a different one, inserted earlier in the code for other approvers.
         votes = [response.model_dump(by_alias=True) for response in decided.responses]
         approvers = (*self.config.approvers, *self.config.escalate_to)
-        if not all(is_from(vote, approvers) for vote in votes):
+        if not all(is_from_approver(vote, approvers) for vote in votes):
             return {"approvers": list(approvers)}
         if any(involves(vote, self.config.not_by) for vote in votes):
             return {"not_by": list(self.config.not_by)}
         # People approved a different value from the one that this code would continue with.
-        was_edited = decided.value is not None and canonical(decided.value) != canonical(decode(self.shown))
+        was_edited = decided.value is not None and canonical(decided.value) != canonical(decode(self.payload_json))
         return {"edit": decided.value} if self.editable is None and was_edited else None
 
-    def command(self, key: int) -> c.OpenRequest:
+    def open_command(self, key: int) -> c.OpenRequest:
         attempt, message = self.attempt, self.prompt
         return approval_request(
-            key, attempt.claim.epoch, self.position, message, self.config, self.shown, editable=self.editable
+            key, attempt.claim.epoch, self.position, message, self.config, self.payload_json, editable=self.editable
         )
 
     def before_opening(self) -> None:
         """Keep away workers that would misread an editable payload, and announce a payload with files to the writer."""
-        if self.editable is not None and self.shown:
-            self.attempt.write_buffer.require_format(format_of(self.shown, encode(self.editable.schema)))
-        if isinstance(self.shown, WithFiles):
+        if self.editable is not None and self.payload_json:
+            self.attempt.write_buffer.require_format(format_of(self.payload_json, encode(self.editable.schema)))
+        if isinstance(self.payload_json, PayloadWithFiles):
             self.attempt.worker.writer.expect_large()
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
@@ -142,9 +144,11 @@ class _ApprovalCall(RequestCall):
                 return []
             return read_journal(transaction.journal(run_key)).markers.earlier_positions(position)
 
-        return decisions.open_approval(transaction, self.attempt.claim.key, command, self._is_kept, earlier_positions)
+        return decisions.open_approval(
+            transaction, self.attempt.claim.key, command, self._is_denial_kept, earlier_positions
+        )
 
-    def _is_kept(self, request_id: str) -> bool:
+    def _is_denial_kept(self, request_id: str) -> bool:
         """Return whether the history still has the denial of this request, so that a new request is no repetition."""
         opening_events = (record.begun for record in list(self.attempt.history.recorded.values()) if record.is_denied)
         return any(opened and decode(opened.value)["requestId"] == request_id for opened in opening_events)
@@ -163,7 +167,7 @@ class _ApprovalCall(RequestCall):
         approval = approval_of(request_of(request, attempt.claim.id, attempt.claim.workflow.name))
         metadata = metadata_of(payload_of(request))
         if self.editable is not None and self.editable.is_validated_twice:
-            metadata = metadata_for(notes_in(metadata) | {_AS_GIVEN: True})
+            metadata = metadata_for(notes_in(metadata) | {_AS_GIVEN_KEY: True})
         return approval.model_dump_json(by_alias=True, exclude_unset=True) + metadata
 
     def _warn_of_conversions(self, request: RequestState, value: Any) -> None:
@@ -181,17 +185,17 @@ class _ApprovalCall(RequestCall):
             text = f"the type in edit= converted what was approved in request {request.id} into something else"
             self.attempt.claim.warn_once(f"{text}: {summary(changes, most=10)}")
 
-    def value(self, outcome: str) -> Any:
+    def approved_value(self, outcome: str) -> Any:
         """Return the approved value in a stored outcome as the type of ``edit=``; None if the call has no ``edit=``.
 
         If the outcome has no value, because the request was not editable then, the payload counts as approved.
         """
         data = decode(outcome)
-        payload = encode(data["value"]) + metadata_of(outcome) if "value" in data else self.shown
+        payload = encode(data["value"]) + metadata_of(outcome) if "value" in data else self.payload_json
         if self.editable is None:
             return None
         # Replay the value as the recording release delivered it: later steps were called with it.
-        read = self.editable.approved if _AS_GIVEN in notes_in(outcome) else self.editable.load
+        read = self.editable.approved if _AS_GIVEN_KEY in notes_in(outcome) else self.editable.load
         return read(payload or "null")
 
     def is_settled_by(self, recorded: Recorded, request: RequestState) -> bool:
@@ -208,7 +212,7 @@ class _ApprovalCall(RequestCall):
         # The stored status is valid only under the stored rules: an earlier release let an editor approve alone.
         status = request.status if stored_rules.four_eyes else "open"
         required = required_approvals_of(
-            request._replace(required=config.required_approvals, rules=text_of(rules), status=status)
+            request._replace(required=config.required_approvals, rules=encode_rules(rules), status=status)
         )
         verdict = verdict_of(votes, approvers, required, config.reject_threshold, rules.excluded, request.at_sign)
         schema = None if self.editable is None else self.editable.stored_schema
@@ -233,7 +237,7 @@ async def ask_approval(
     call = _ApprovalCall(attempt, branch, message, config, payload, edit)
     approval = _approval_in(await ask(branch, call), call)
     if not approval.approved:
-        observe(attempt, branch, approval, call.description, site)
+        observe_denied_approval(attempt, branch, approval, call.description, site)
     return approval
 
 
@@ -246,5 +250,7 @@ def _approval_in(outcome: str, call: _ApprovalCall) -> Approval:
     approval = Approval.model_validate_json(outcome)
     if call.editable is None or not approval.approved:
         return approval
-    value = load(call.attempt, call.position, f"value of approval {call.prompt!r}", call.value, outcome)
+    value = load_or_stop(
+        call.attempt, call.position, f"value of approval {call.prompt!r}", call.approved_value, outcome
+    )
     return approval.model_copy(update={"value": value})

@@ -23,16 +23,22 @@ from osprotocol._lifecycle.request_checks import (
 )
 from osprotocol._lifecycle.state import Event, RequestState
 from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
-from osprotocol._runtime.calls.compare import misfit
-from osprotocol._runtime.calls.describe import Arguments, OperationCall, arguments_digest, serialized, shown
-from osprotocol._runtime.compat.rule_order import orders_of
-from osprotocol._runtime.core.accounting import account_for_unread, may_be_unread
+from osprotocol._runtime.calls.compare import type_mismatch
+from osprotocol._runtime.calls.describe import (
+    Arguments,
+    OperationCall,
+    arguments_digest,
+    arguments_for_display,
+    serialized_arguments,
+)
+from osprotocol._runtime.compat.rule_order import rule_orderings
+from osprotocol._runtime.core.accounting import may_be_unread, record_unread_answer
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.outcome_queue import Moment
-from osprotocol._runtime.operations.lookups import fetch, find
+from osprotocol._runtime.operations.lookups import await_read, start_large_value_read
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, replay_outcome, take_reusable
-from osprotocol._runtime.operations.requests.wait import RequestWait, newest_in_state, read_newest
+from osprotocol._runtime.operations.requests.wait import RequestWait, newest_request_in, read_newest_request
 from osprotocol._runtime.replay.records import Recorded, describe
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._runtime.stored.fingerprints import Fingerprint, format_fingerprint
@@ -107,20 +113,24 @@ class RequestCall(OperationCall):
         """
         rules_digest = recorded.fingerprint.rules
         if not rules_digest:  # version 0.1 kept one digest of everything
-            self.is_from_first_release = (recorded.digest or "") in self._digests(recorded, self.as_in_0_1)
+            self.is_from_first_release = (recorded.digest or "") in self._possible_digests(
+                recorded, self.first_release_parts
+            )
             return None if self.is_from_first_release else self.show()
         differences = self.arguments.differing(recorded.fingerprint)
         if differences is None:
             is_same = recorded.completed is not None or rules_digest == arguments_digest(self.rules, {})
-            return None if is_same or rules_digest in self._digests(recorded) else {"rules": list(self.rules)}
-        return _named(differences)
+            return None if is_same or rules_digest in self._possible_digests(recorded) else {"rules": list(self.rules)}
+        return _with_part_names(differences)
 
     def can_reuse(self, offered: Recorded) -> bool:
         """Return whether a request of an earlier attempt or chapter has both the same text and the same rules."""
         rules_digest = offered.fingerprint.rules  # empty in version 0.1, whose one digest covers the rules too
-        return (not rules_digest or rules_digest in self._digests(offered)) and super().can_reuse(offered)
+        return (not rules_digest or rules_digest in self._possible_digests(offered)) and super().can_reuse(offered)
 
-    def _digests(self, recorded: Recorded, to_digested: Callable[[Any], tuple[Any, ...]] = tuple) -> Iterable[str]:
+    def _possible_digests(
+        self, recorded: Recorded, to_digested: Callable[[Any], tuple[Any, ...]] = tuple
+    ) -> Iterable[str]:
         """Return the digests that a record with this call's rules may have.
 
         There can be several, because releases up to 0.3.0 did not sort sets. `to_digested` maps the rules to the tuple
@@ -131,7 +141,7 @@ class RequestCall(OperationCall):
         )
         return (
             arguments_digest(to_digested(rules), {})
-            for rules in orders_of(self.rules, self.config, recorded.begun, read_rows)
+            for rules in rule_orderings(self.rules, self.config, recorded.begun, read_rows)
         )
 
     def continues(self, carried: Recorded) -> bool:
@@ -149,22 +159,22 @@ class RequestCall(OperationCall):
             return True
         if "message" in (tentative.name, self.name):
             return tentative.name == self.name and self._has_text_of(tentative)
-        return tentative.name == self.name or self.attempt.history.closed_as(tentative) != "rejected"
+        return tentative.name == self.name or self.attempt.history.closing_outcome_of(tentative) != "rejected"
 
     def _has_text_of(self, recorded: Recorded) -> bool:
         return self.arguments.differing(recorded.fingerprint) is None
 
-    def as_in_0_1(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
+    def first_release_parts(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
         """Return the tuple that release 0.1 digested for this call, with text and rules together."""
         return (*self.text, *rules)
 
     def show(self) -> dict[str, Any]:
-        return _named(shown(self.text, {}))
+        return _with_part_names(arguments_for_display(self.text, {}))
 
     def serialized(self) -> dict[str, Any]:
-        return _named(serialized(self.text, {}, None))
+        return _with_part_names(serialized_arguments(self.text, {}, None))
 
-    def command(self, key: int) -> c.OpenRequest:
+    def open_command(self, key: int) -> c.OpenRequest:
         """Return the command that opens the request under the row key `key`."""
         raise NotImplementedError
 
@@ -178,7 +188,9 @@ class RequestCall(OperationCall):
     def withdraw(self) -> None:
         """Close the request, whose answer is no longer needed. An answer that has just arrived is marked as unused."""
         command = c.Withdraw(self.attempt.claim.epoch, self.position)
-        self.attempt.write_buffer.transact(partial(decisions.withdraw, key=self.attempt.claim.key, command=command))
+        self.attempt.write_buffer.transact(
+            partial(decisions.withdraw_request, key=self.attempt.claim.key, command=command)
+        )
 
     def on_branch_stopped(self, branch: Branch) -> None:
         """Withdraw the request of a stopped branch, or carry it over if the stop comes from the end of the chapter.
@@ -208,9 +220,9 @@ class RequestCall(OperationCall):
         """
         reason = _wording.problem_list(problems)
         self.attempt.eviction.activate()
-        self.reject_answer(request, c.RefuseAnswer(self.attempt.claim.epoch, request.id, reason))
+        self.reject_answer(request, c.RejectAnswer(self.attempt.claim.epoch, request.id, reason))
 
-    def reject_answer(self, request: RequestState, command: c.RefuseAnswer) -> None:
+    def reject_answer(self, request: RequestState, command: c.RejectAnswer) -> None:
         """Send the command that rejects the answer, so that the request can be answered again."""
         self.attempt.write_buffer.send(command)
 
@@ -224,7 +236,7 @@ class RequestCall(OperationCall):
         return is_same and request.status not in ("open", "cancelled")
 
 
-def _named(parts: dict[str, Any]) -> dict[str, Any]:
+def _with_part_names(parts: dict[str, Any]) -> dict[str, Any]:
     """Replace the indexes 0 and 1 in the paths of a request's parts with ``text`` and ``payload``, for people."""
     return {path.replace("0", "text", 1).replace("1", "payload", 1): value for path, value in parts.items()}
 
@@ -237,7 +249,7 @@ async def ask(branch: Branch, call: RequestCall) -> str:
     """
     outcome = await _outcome_of(branch, call)
     if branch.is_stopped:  # another branch finished or failed while the outcome waited for its turn
-        account_for_unread(call.attempt.journal, call.position, call.attempt.stop_for_mismatch)
+        record_unread_answer(call.attempt.journal, call.position, call.attempt.stop_for_mismatch)
         call.on_branch_stopped(branch)
         raise BranchStopped
     _note_answer_used(call)
@@ -259,13 +271,13 @@ async def _outcome_of(branch: Branch, call: RequestCall) -> str:
         if reused is not None and reused.completed is not None:
             return reused.completed.value or "null"
 
-    _check_if_new(call)
+    _check_new_request(call)
     await _pass_boundary(branch, call, recorded)
     earlier = await _find_earlier_request(branch, call, recorded)
     return await _AnswerWait(branch, call, digest, earlier).answer()
 
 
-def _check_if_new(call: RequestCall) -> None:
+def _check_new_request(call: RequestCall) -> None:
     """Reject a new request that nobody could answer.
 
     A recorded request is not checked again. Whoever retries a run counts as one of its starters, and that must not
@@ -292,7 +304,7 @@ async def _pass_boundary(branch: Branch, call: RequestCall, recorded: Recorded |
 def _is_unsettled(branch: Branch, call: RequestCall, recorded: Recorded | None) -> bool:
     """Return whether a stopped branch would leave an open request, a consumed message or an unread answer behind."""
     history = call.attempt.history
-    request = newest_in_state(call.attempt.claim.state, call.position)
+    request = newest_request_in(call.attempt.claim.state, call.position)
     if request is not None and request.status == "open":
         return True
     closing_event = history.answered.get(call.position)
@@ -300,7 +312,7 @@ def _is_unsettled(branch: Branch, call: RequestCall, recorded: Recorded | None) 
         return True
     if recorded is None:
         return False
-    return branch.ended_chapter is not None or history.closed_as(recorded) in DECIDED_BY_PEOPLE
+    return branch.ended_chapter is not None or history.closing_outcome_of(recorded) in DECIDED_BY_PEOPLE
 
 
 class _EarlierRequest(NamedTuple):
@@ -329,7 +341,7 @@ async def _find_earlier_request(branch: Branch, call: RequestCall, recorded: Rec
     if other_record is not None:
         if call.config is not None:
             check_config(call.config)
-        replaced = await find(attempt, branch, partial(read_newest, attempt.claim.key, call.position))
+        replaced = await await_read(attempt, branch, partial(read_newest_request, attempt.claim.key, call.position))
         if replaced is not None:
             return _EarlierRequest(call.is_settled_by(other_record, replaced), replaced)
     return _EarlierRequest(carried=attempt.history.take_carried(call.continues))
@@ -357,27 +369,31 @@ class _AnswerWait(RequestWait):
 
     def open(self, transaction: Transaction) -> Any:
         if self._earlier.carried is not None:
-            return _reuse_request(transaction, self.attempt, self._earlier.carried, self.position, self._digest)
-        command = self._call.command(transaction.next_request_key())
+            return _continue_carried_request(
+                transaction, self.attempt, self._earlier.carried, self.position, self._digest
+            )
+        command = self._call.open_command(transaction.next_request_key())
         if self._earlier.replaced is not None:
             claim = self.attempt.claim
-            decisions.withdraw(transaction, claim.key, c.Withdraw(claim.epoch, self.position))
-            command = _in_place_of(self._earlier.replaced, command)
+            decisions.withdraw_request(transaction, claim.key, c.Withdraw(claim.epoch, self.position))
+            command = _as_replacement(self._earlier.replaced, command)
         return self._call.open(transaction, command._replace(ask_digest=self._digest))
 
     def on_decided(self, request: RequestState) -> None:
         if request.answer is not None and needs_loading(request.answer):
-            fetch(self.attempt, request.answer, lambda answer: self._take(request._replace(answer=answer)))
+            start_large_value_read(
+                self.attempt, request.answer, lambda answer: self._deliver_answer(request._replace(answer=answer))
+            )
         else:
-            self._take(request)
+            self._deliver_answer(request)
 
-    def _take(self, request: RequestState) -> None:
+    def _deliver_answer(self, request: RequestState) -> None:
         """Convert the closed request to its outcome and deliver that, unless the call rejects the answer."""
         try:
             outcome = self._call.outcome_of(request) if self.is_waiting else None
         except Exception as error:  # noqa: BLE001 - a type of the user's may raise anything
             # This is a bug in the type, and not a validation error. Keep the answer for code that can read it.
-            self.attempt.stop_for_mismatch(misfit(self.position, f"answer to {self._call.description}", error))
+            self.attempt.stop_for_mismatch(type_mismatch(self.position, f"answer to {self._call.description}", error))
             return
         if outcome is not None:
             entry = c.Entry("request.completed", self.position, self._call.name, self._digest, None, outcome)
@@ -387,7 +403,7 @@ class _AnswerWait(RequestWait):
         self._call.before_delivery(request, moment)
 
 
-def _in_place_of(replaced: RequestState, command: c.OpenRequest) -> c.OpenRequest:
+def _as_replacement(replaced: RequestState, command: c.OpenRequest) -> c.OpenRequest:
     """Adjust the command for a request that replaces the request of other code.
 
     If the old request was rejected, a timeout cannot approve the new one. If people had responded to the old request,
@@ -414,7 +430,9 @@ def _note_answer_used(call: RequestCall) -> None:
         attempt.write_buffer.transact(partial(decisions.note_used, request_id=recorded.request_id))
 
 
-def _reuse_request(transaction: Transaction, attempt: Attempt, carried: Recorded, position: str, digest: str) -> Any:
+def _continue_carried_request(
+    transaction: Transaction, attempt: Attempt, carried: Recorded, position: str, digest: str
+) -> Any:
     """Move a request that was carried over from the previous chapter to `position`, under a new digest."""
     assert carried.begun is not None
     request_id = decode(carried.begun.value)["requestId"]

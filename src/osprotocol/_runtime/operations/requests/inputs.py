@@ -32,15 +32,15 @@ from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.outcome_queue import Moment
-from osprotocol._runtime.operations.matching.changed_types import check_type
-from osprotocol._runtime.operations.matching.recorded_calls import load
+from osprotocol._runtime.operations.matching.changed_types import check_type_change
+from osprotocol._runtime.operations.matching.recorded_calls import load_or_stop
 from osprotocol._runtime.operations.requests.ask import RequestCall, ask
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.stored.events import RUN
+from osprotocol._runtime.stored.events import FAILED_RUN_FIELD
 from osprotocol._store import messages
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import expanded, needs_loading, value_in, with_last_field
+from osprotocol._values.large import expand_placeholder, needs_loading, value_in, with_last_field
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.provenance import provenance_of
 from osprotocol._values.type_metadata import PROVENANCE, has_metadata, notes_in
@@ -51,7 +51,7 @@ from osprotocol.errors import (
 from osprotocol.protocol._options import span_ms
 from osprotocol.protocol.approval import ApprovalConfig
 
-_READ_AS = "readAs"
+_READ_AS_FIELD = "readAs"
 """The field of an outcome that describes the type which first read the answer, as ``[checksum, rivals, keys]``.
 
 These are the fields of `Provenance`. A replay compares them with the current type, to notice a renamed field or class.
@@ -62,8 +62,8 @@ def require_format_of_answer(attempt: Attempt, codec: Codec[Any], answer: str | 
     """Raise the run's format if workers of earlier releases would read an answer differently than `codec` does."""
     attempt.write_buffer.require_format_of(answer)
     # Release 0.3.0 ignores the classes in the type metadata. That matters if they select the member of a union.
-    notes = notes_in(answer) if codec.has_classes and codec.prepare().members.rivals else {}
-    if PROVENANCE in notes and codec.read_members(answer, notes)[1]:
+    notes = notes_in(answer) if codec.has_classes and codec.prepare().declared_classes.competing_classes else {}
+    if PROVENANCE in notes and codec.read_with_provenance(answer, notes)[1]:
         attempt.write_buffer.require_format(SAFE_RECOVERY)
 
 
@@ -100,7 +100,7 @@ class _InputCall(RequestCall):
         """Return the answer in a stored outcome as its type; None if the request has expired."""
         return None if decode(outcome)["expired"] else self.codec.load(value_in(outcome, "value"))
 
-    def command(self, key: int) -> c.OpenRequest:
+    def open_command(self, key: int) -> c.OpenRequest:
         request = input_request(key, self.attempt.claim.epoch, self.position, self.prompt, self.codec, self.timeout_ms)
         return request if self.config is None else request._replace(**eligibility_fields(self.config))
 
@@ -110,24 +110,27 @@ class _InputCall(RequestCall):
             return encode({"expired": True})
         answer = request.answer or "null"
         try:
-            self.codec.load(data := expanded(answer))
+            self.codec.load(data := expand_placeholder(answer))
         except InvalidValueError as error:
             self.reopen(request, error.problems)
             return None
-        head = self.head_of_outcome()
+        head = self.outcome_prefix()
         if has_metadata(data):
             require_format_of_answer(self.attempt, self.codec, data)
         if self.codec.has_classes:
-            members = self.codec.prepare().members
-            head = f'{{"{_READ_AS}":{encode([members.checksum, members.rivals, members.keys_by_class])},{head[1:]}'
+            members = self.codec.prepare().declared_classes
+            head = (
+                f'{{"{_READ_AS_FIELD}":'
+                f"{encode([members.checksum, members.competing_classes, members.keys_by_class])},{head[1:]}"
+            )
         return with_last_field(head, answer)
 
-    def check_receiver(self, outcome: str, read_as: list[Any] | None, value: Any) -> None:
+    def check_receiving_type(self, outcome: str, read_as: list[Any] | None, value: Any) -> None:
         """Stop the run if a deploy has changed the type so that a recorded answer has another meaning.
 
         Args:
             outcome: the stored outcome.
-            read_as: its field `_READ_AS`; None if it has none, as in the records of earlier releases.
+            read_as: its field `_READ_AS_FIELD`; None if it has none, as in the records of earlier releases.
             value: the answer as the current type has loaded it.
         """
         recorded = self.attempt.history.recorded.get(self.position)
@@ -136,10 +139,12 @@ class _InputCall(RequestCall):
         if read_as is None and recorded and recorded.fingerprint.rules == arguments_digest(self.rules, {}):
             return
         data, (checksum, rivals, keys_by_class) = value_in(outcome, "value"), read_as or ("", (), {})
-        receiver = provenance_of(data)._replace(checksum=checksum, rivals=rivals, keys_by_class=keys_by_class)
-        check_type(self.attempt, self.position, self.codec, data, value, receiver)
+        receiver = provenance_of(data)._replace(
+            checksum=checksum, competing_classes=rivals, keys_by_class=keys_by_class
+        )
+        check_type_change(self.attempt, self.position, self.codec, data, value, receiver)
 
-    def head_of_outcome(self) -> str:
+    def outcome_prefix(self) -> str:
         """Return the beginning of an outcome's JSON, up to where the answer is appended."""
         return '{"expired":false,"value":'
 
@@ -160,8 +165,8 @@ class InterruptAnswer(NamedTuple):
 class _InterruptCall(_InputCall):
     """The input for an ``interrupt()``. Its digests are those of a plain input, to match earlier releases' records."""
 
-    def command(self, key: int) -> c.OpenRequest:
-        return super().command(key)._replace(is_from_interrupt=True)
+    def open_command(self, key: int) -> c.OpenRequest:
+        return super().open_command(key)._replace(is_from_interrupt=True)
 
 
 class _MessageCursors:
@@ -191,7 +196,7 @@ class _MessageCall(_InputCall):
         # The part "payload" is the message's key.
         if differences is not None and differences.keys() == {"payload"} and recorded.completed is not None:
             _, message_key = self.text
-            return None if message_key == state.root_of_keys != state.seed else differences
+            return None if message_key == state.key_root_id != state.seed else differences
         return differences
 
     def can_reuse(self, offered: Recorded) -> bool:
@@ -201,7 +206,7 @@ class _MessageCall(_InputCall):
         """
         return super().can_reuse(offered) if offered.failure else self.differing(offered) is None
 
-    def command(self, key: int) -> c.OpenRequest:
+    def open_command(self, key: int) -> c.OpenRequest:
         name, topic = self.prompt, topic_of(*self.text)
         return message_request(key, self.attempt.claim.epoch, self.position, name, topic, self.codec, self.timeout_ms)
 
@@ -209,7 +214,7 @@ class _MessageCall(_InputCall):
         """Open the wait, and give it the oldest stored message that the run has not consumed, if there is one."""
         attempt, history, cursors = self.attempt, self.attempt.history, self.attempt.local(_MessageCursors)
         last_consumed = cursors.by_topic.get(command.topic or "", 0)
-        is_first = not history.retry_event and self.position not in history.recorded
+        is_first = not history.retry_event_number and self.position not in history.recorded
         # True means that a retry has put back the message that it consumed here before.
         if messages.wait_for(transaction, attempt.claim.key, command, last_consumed, is_first=is_first):
             cursors.by_topic = {}
@@ -229,11 +234,11 @@ class _MessageCall(_InputCall):
 
         attempt.write_buffer.transact(stop)
 
-    def reject_answer(self, request: RequestState, command: c.RefuseAnswer) -> None:
+    def reject_answer(self, request: RequestState, command: c.RejectAnswer) -> None:
         """Skip a message that the type rejects, and wait for the next one."""
         attempt = self.attempt
         # The next message may already be stored, so this commit may produce the outcome.
-        done = attempt.scheduler.expect(lambda _: attempt.pump(), is_busy=False, for_outcome=True)
+        done = attempt.scheduler.track_work(lambda _: attempt.pump(), is_busy=False, for_outcome=True)
         attempt.write_buffer.transact(
             lambda transaction: messages.skip_invalid(transaction, attempt.claim.key, request, command), done
         )
@@ -245,7 +250,7 @@ class _WaitForCall(_MessageCall):
     def before_opening(self) -> None:
         self.attempt.write_buffer.require_format(STABLE_REPLAY)
 
-    def head_of_outcome(self) -> str:
+    def outcome_prefix(self) -> str:
         number = decode(self.attempt.history.answered[self.position].value)["message"]
         return f'{{"expired":false,"message":{number},"value":'
 
@@ -279,7 +284,7 @@ async def ask_message(
     codec: Codec[Any] = Codec(type, f"message {name!r}")
     codec.prepare()
     timeout_ms = span_ms(timeout, "wait_for_message.timeout", least=1)
-    text = check_name(name, "message name"), attempt.claim.state.root_of_keys if key is None else str(key)
+    text = check_name(name, "message name"), attempt.claim.state.key_root_id if key is None else str(key)
     return await _ask_value(branch, _MessageCall(attempt, branch.next_position(), text, codec, timeout_ms))
 
 
@@ -288,7 +293,7 @@ async def ask_call(attempt: Attempt, branch: Branch, name: str, type: Any, timeo
     codec: Codec[Any] = Codec(type, f"call {name!r}")
     codec.prepare()
     timeout_ms = span_ms(timeout, "wait_for_call.timeout", least=1)
-    text = check_name(name, "call name") + calls.SUFFIX, attempt.claim.state.root_of_keys
+    text = check_name(name, "call name") + calls.SUFFIX, attempt.claim.state.key_root_id
     return await _ask_value(branch, _WaitForCall(attempt, branch.next_position(), text, codec, timeout_ms))
 
 
@@ -303,14 +308,14 @@ async def _ask_value(branch: Branch, call: _InputCall) -> Any:
     outcome = decode(outcome_json)
     if outcome["expired"]:
         # An inherited expiry names the run in which it happened, so that the error's text stays the same in a retry.
-        error = InputExpiredError(outcome.get(RUN, attempt.claim.id), prompt, call.timeout_ms)
+        error = InputExpiredError(outcome.get(FAILED_RUN_FIELD, attempt.claim.id), prompt, call.timeout_ms)
         if call.is_from_first_release:
-            first_release.restore_text(error)
+            first_release.restore_error_text(error)
         error.__osp_position__ = call.position  # type: ignore[attr-defined]
         raise error
-    loaded = load(attempt, call.position, f"answer to {prompt!r}", call.load, outcome_json)
+    loaded = load_or_stop(attempt, call.position, f"answer to {prompt!r}", call.load, outcome_json)
     if call.codec.has_classes:
-        call.check_receiver(
-            outcome_json, outcome.get(_READ_AS), loaded[1] if isinstance(call, _WaitForCall) else loaded
+        call.check_receiving_type(
+            outcome_json, outcome.get(_READ_AS_FIELD), loaded[1] if isinstance(call, _WaitForCall) else loaded
         )
     return loaded

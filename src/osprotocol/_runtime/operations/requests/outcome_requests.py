@@ -20,9 +20,9 @@ from osprotocol._runtime.operations.requests.wait import RequestWait
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
-from osprotocol._values.redaction import ALL_SECRET, with_mark
+from osprotocol._values.redaction import ALL_SECRET, with_secrets_schema
 from osprotocol._values.serialization.codec import Codec
-from osprotocol._values.serialization.declared_secrets import marked, secrets_of_type
+from osprotocol._values.serialization.declared_secrets import secrets_of_type, with_secrets_marked
 from osprotocol._values.type_metadata import metadata_of_field
 from osprotocol.errors import (
     InvalidValueError,
@@ -68,11 +68,11 @@ class OutcomeRequest(RequestWait):
     ) -> None:
         super().__init__(attempt, branch, position)
         self._prompt = prompt
-        self._result = result_codec
+        self._result_codec = result_codec
         self._secrets = secrets_of_type(result_codec.annotation)
         # If the result type has secrets, mark the field "value" as secret. The payload's mark also applies to the
         # answer.
-        self._payload = with_mark(encode(payload), self._secrets and {"properties": {"value": ALL_SECRET}})
+        self._payload = with_secrets_schema(encode(payload), self._secrets and {"properties": {"value": ALL_SECRET}})
         self._is_cleanup = attempt.cancellation.is_delivered or branch.rolls_back
         """Whether the call is part of a cleanup or a rollback, whose request is opened even though the run is
         cancelling."""
@@ -101,7 +101,7 @@ class OutcomeRequest(RequestWait):
             choice = self._choice_in(request)
         except InvalidValueError as error:
             self.attempt.eviction.activate()
-            self.attempt.write_buffer.send(c.RefuseAnswer(self.attempt.claim.epoch, request.id, str(error)))
+            self.attempt.write_buffer.send(c.RejectAnswer(self.attempt.claim.epoch, request.id, str(error)))
         else:
             self.deliver(request, choice)
 
@@ -118,8 +118,8 @@ class OutcomeRequest(RequestWait):
         if action != "skip":
             return None
         result_json = encode(answer["value"]) + metadata_of_field(request.answer or "", "value")
-        loaded = self._result.load(result_json)
+        loaded = self._result_codec.load(result_json)
         if self._secrets:
-            result_json = marked(result_json, loaded, self._secrets)
-        require_format_of_answer(self.attempt, self._result, result_json)
+            result_json = with_secrets_marked(result_json, loaded, self._secrets)
+        require_format_of_answer(self.attempt, self._result_codec, result_json)
         return GivenResult(result_json)

@@ -15,17 +15,23 @@ from typing import Any
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
-from osprotocol._runtime.calls.compare import NEW_ID, AttentionRequest, Match, suspects, uncertain_call_request
+from osprotocol._runtime.calls.compare import (
+    NEW_ID_ADVICE,
+    AttentionRequest,
+    Match,
+    find_suspects,
+    uncertain_call_request,
+)
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
-from osprotocol._runtime.operations.lookups import fetched
+from osprotocol._runtime.operations.lookups import await_large_value
 from osprotocol._runtime.operations.requests.outcome_requests import AcceptedRecord, OutcomeRequest
 from osprotocol._runtime.replay.undone_calls import UndoneCalls
 from osprotocol._runtime.stored.markers import RepeatedCall
 from osprotocol._values.serialization.codec import Codec
 
-_ROUNDS = 25
+_MAX_LOOP_ITERATIONS = 25
 """An upper bound on the event loop iterations that a branch or task needs from one reused outcome to the next."""
 
 
@@ -52,13 +58,13 @@ async def _unclaimed_suspects(attempt: Attempt, branch: Branch, call: OperationC
     taking records. If it gives up too early, a person is asked needlessly.
     """
     reusable = attempt.history.reusable
-    candidates = suspects(attempt.caller, branch.position, call)
+    candidates = find_suspects(attempt.caller, branch.position, call)
     others_may_claim = branch.group is not None
     while candidates and others_may_claim:
         count_before = len(reusable)
         await _let_others_claim(attempt, branch)
         others_may_claim = len(reusable) != count_before
-        candidates = suspects(attempt.caller, branch.position, call)
+        candidates = find_suspects(attempt.caller, branch.position, call)
     return candidates
 
 
@@ -69,7 +75,7 @@ def _warn_of_repeat(attempt: Attempt, call: OperationCall) -> None:
     """
     if attempt.caller.has_read_new_id:
         text = f"{call.description} has other data than in the earlier run, and is repeated if that derives from ctx.id"
-        attempt.claim.warn_once(f"{text}; {NEW_ID}")
+        attempt.claim.warn_once(f"{text}; {NEW_ID_ADVICE}")
     if attempt.cancellation.is_delivered:
         text = f"{call.description} ran in the failed attempt, and the cleanup repeats it with a new idempotency key"
         attempt.claim.warn_once(f"{text}; to avoid that, pass the same arguments after a failure and after a cancel")
@@ -77,7 +83,7 @@ def _warn_of_repeat(attempt: Attempt, call: OperationCall) -> None:
 
 async def _let_others_claim(attempt: Attempt, branch: Branch) -> None:
     """Suspend a branch for some iterations of the event loop, so that other branches can take their records."""
-    for _ in range(_ROUNDS):
+    for _ in range(_MAX_LOOP_ITERATIONS):
         wait = Wait()
         attempt.worker.loop.call_soon(attempt.scheduler.resolve, wait)
         await attempt.scheduler.wait_on(branch, wait, is_busy=True)
@@ -139,7 +145,7 @@ async def ask_before_start(
     is_opened = recorded is not None and recorded.is_attention
     uncertain_match = (
         await find_uncertain_match(attempt, branch, call)
-        if attempt.history.reusable or attempt.matcher.provisional
+        if attempt.history.reusable or attempt.matcher.provisional_matches
         else None
     )
     request = await request_after_rollback(attempt, branch, call)
@@ -156,11 +162,11 @@ async def ask_before_start(
         return None
     if isinstance(choice, AcceptedRecord):
         accepted = attempt.matcher.take_accepted(position, call, choice.digest)
-        value = await fetched(attempt, branch, accepted.last.value or "null")
+        value = await await_large_value(attempt, branch, accepted.last.value or "null")
     else:
         value = outcome_of(choice.json)
     entry = c.Entry(f"{call.kind}.completed", position, call.name, call.digest, None, value)
-    await attempt.journal.conclude(branch, entry)
+    await attempt.journal.record_outcome(branch, entry)
     return entry
 
 
@@ -172,4 +178,4 @@ def warn_of_new_id(attempt: Attempt) -> None:
     caller = attempt.caller
     if caller.has_read_new_id and caller.inherited_closure is not None:
         text = f"step {caller.inherited_closure} has its result from an earlier run, and may have used that run's id"
-        attempt.claim.warn_once(f"{text}; {NEW_ID}")
+        attempt.claim.warn_once(f"{text}; {NEW_ID_ADVICE}")

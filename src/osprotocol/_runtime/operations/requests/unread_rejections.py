@@ -3,8 +3,8 @@
 An `Approval` is always true, because correct code such as ``if approval and not approval.approved`` relies on that. The
 price is that ``if await ctx.wait_for_approval(...):`` also passes after a rejection. So the runtime observes what the
 code does with an approval that was rejected or has expired. If the code drops it or only tests its truth, and reads
-none of its attributes, that is an *unread rejection*. Before the code's next effect, `pass_rejections` logs a warning,
-and in clear cases asks an operator.
+none of its attributes, that is an *unread rejection*. Before the code's next effect, `settle_unread_rejections` logs a
+warning, and in clear cases asks an operator.
 
 The conclusion depends only on the code's actions and on the journal, and never on when the object is freed. So a first
 pass, a replay and a warm run all agree.
@@ -19,12 +19,12 @@ from types import FrameType
 from osprotocol._introspection.approval_uses import Use, is_dropped_by, reads_verdict_below, use_of_result
 from osprotocol._introspection.call_sites import CallSite, location_of
 from osprotocol._introspection.stacks import current_line
-from osprotocol._introspection.user_code import is_users_frame
+from osprotocol._introspection.user_code import is_user_frame
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.holds import REJECTION
-from osprotocol._lifecycle.positions import is_beside
+from osprotocol._lifecycle.positions import are_concurrent
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, StopWait, stack_of
 from osprotocol._runtime.core.diagnostics import UnreadRejection
@@ -41,11 +41,13 @@ _ADVICE = "test .approved, or call .require()"
 # ------------------------------------------------------------------- observing
 
 
-class _Observers(set["_Observer"]):
+class _Observers(set["_ApprovalObserver"]):
     """The observers of an attempt's unread approvals. This keeps them alive, since `observer_by_id` is weak."""
 
 
-def observe(attempt: Attempt, branch: Branch, approval: Approval, description: str, site: CallSite) -> None:
+def observe_denied_approval(
+    attempt: Attempt, branch: Branch, approval: Approval, description: str, site: CallSite
+) -> None:
     """Start observing what the code does with an approval that was not granted.
 
     Args:
@@ -55,7 +57,7 @@ def observe(attempt: Attempt, branch: Branch, approval: Approval, description: s
         description: the request in words, for messages.
         site: the call of `ctx.wait_for_approval`, whose bytecode shows how the result is used.
     """
-    observer = _Observer(attempt, branch.position, description, approval, use_of_result(site))
+    observer = _ApprovalObserver(attempt, branch.position, description, approval, use_of_result(site))
     problem = f"an approval {observer.verdict}, but the code at {location_of(site)} ignores the result"
     if observer.use is Use.DROPPED:
         # Only a rejection stops the run. Ignoring an expiry is a valid way to wait for a person for a limited time.
@@ -69,7 +71,7 @@ def observe(attempt: Attempt, branch: Branch, approval: Approval, description: s
         observer.note_unread(problem, stops=False)
 
 
-class _Observer:
+class _ApprovalObserver:
     """Receives the truth tests and attribute reads of one approval, from the hooks in `Approval`.
 
     Only the workflow's own code counts. What a step does with the approval is ignored, because a replay does not
@@ -95,7 +97,7 @@ class _Observer:
         The run is stopped, unless the function also has ``.approved``, ``.outcome`` or ``.require`` from this line on,
         and the result has other uses than the test. A wrong guess costs a needless request, or leaves only the warning.
         """
-        if self._is_tested or not (isinstance(running.get(), OwnCode) and is_users_frame(frame)):
+        if self._is_tested or not (isinstance(running.get(), OwnCode) and is_user_frame(frame)):
             return
         self._is_tested = True
         location = current_line(frame).location
@@ -112,7 +114,7 @@ class _Observer:
     def note_unread(self, problem: str, *, stops: bool) -> UnreadRejection:
         """Note and return an unread rejection. With `stops`, an operator must decide before the next effect."""
         attempt = self._attempt
-        branch = attempt.scheduler.branch_here()
+        branch = attempt.scheduler.current_branch()
         unread = UnreadRejection(
             position=self._position,
             description=self._description,
@@ -128,7 +130,7 @@ class _Observer:
 # -------------------------------------------------------------------- stopping
 
 
-async def pass_rejections(attempt: Attempt, branch: Branch, effect: str, *, is_new: bool) -> None:
+async def settle_unread_rejections(attempt: Attempt, branch: Branch, effect: str, *, is_new: bool) -> None:
     """Before a branch causes an effect, warn of its unread rejections, and wait for an operator if one stops the run.
 
     Rejections that a parallel branch has ignored do not affect this branch.
@@ -146,7 +148,7 @@ async def pass_rejections(attempt: Attempt, branch: Branch, effect: str, *, is_n
     unread = [
         rejection
         for rejection in attempt.diagnostics.unread_rejections.values()
-        if not is_beside(rejection.ignored_at, branch.position)
+        if not are_concurrent(rejection.ignored_at, branch.position)
     ]
     for rejection in unread:
         attempt.claim.warn_once(rejection.warning)
@@ -158,7 +160,7 @@ async def pass_rejections(attempt: Attempt, branch: Branch, effect: str, *, is_n
             # The run is cancelling. Not even a `finally` block may make this call, so wait for the cancel.
             await attempt.scheduler.wait_on(branch, StopWait())
         elif undecided:
-            _ask(attempt, undecided, effect)
+            _ask_operator(attempt, undecided, effect)
     for rejection in unread:
         attempt.diagnostics.forget_rejection(rejection.position)
 
@@ -176,7 +178,7 @@ def _undecided(attempt: Attempt, unread: Sequence[UnreadRejection]) -> list[Unre
     return [rejection for rejection in unread if rejection.stops and not is_decided(rejection)]
 
 
-def _ask(attempt: Attempt, undecided: Sequence[UnreadRejection], effect: str) -> None:
+def _ask_operator(attempt: Attempt, undecided: Sequence[UnreadRejection], effect: str) -> None:
     """Open an attention request that holds the run, and record its id in a marker at each approval's position."""
     claim, is_in_cleanup = attempt.claim, attempt.cancellation.is_delivered
     first = undecided[0]
@@ -203,7 +205,7 @@ def _ask(attempt: Attempt, undecided: Sequence[UnreadRejection], effect: str) ->
 
 
 def _on_asked(attempt: Attempt, operation: Operation) -> None:
-    """After the commit of `_ask`, add its markers to the history, so that this pass recognizes the answer."""
+    """After the commit of `_ask_operator`, add its markers to the history, so that this pass recognizes the answer."""
     if operation.error is not None:
         attempt.claim.lose(operation.error)
         return

@@ -19,7 +19,7 @@ from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.outcome_queue import Moment
-from osprotocol._runtime.operations.lookups import find, look_up
+from osprotocol._runtime.operations.lookups import await_read, start_read
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Change, Operation, Transaction
@@ -68,12 +68,12 @@ class RequestWait(ABC):
             self._send_opening()
         else:
             self._on_found(existing)
-        return await scheduler.outcome(self.branch, self.position, self._wait, is_request=True)
+        return await scheduler.wait_for_outcome(self.branch, self.position, self._wait, is_request=True)
 
     @property
     def is_waiting(self) -> bool:
         """Whether the branch is still waiting, and no outcome has been queued for it."""
-        return self.position in self.attempt.scheduler.answers
+        return self.position in self.attempt.scheduler.answer_handlers
 
     def deliver(self, request: RequestState, value: Any, entry: c.Entry | None = None) -> None:
         """Queue `value` for the waiting branch. When its turn comes, `entry` is recorded in the journal, if given."""
@@ -88,15 +88,17 @@ class RequestWait(ABC):
     def _send_opening(self) -> None:
         # The commit itself may produce the outcome, because a message may already be stored. A rollback also counts as
         # busy meanwhile: if it were parked, nothing would wake it for work that has ended just before the commit.
-        done = self.attempt.scheduler.expect(self._on_opened, is_busy=self.branch.rolls_back, for_outcome=True)
+        done = self.attempt.scheduler.track_work(self._on_opened, is_busy=self.branch.rolls_back, for_outcome=True)
         self.attempt.write_buffer.transact(self.open, done)
 
     async def _find_existing(self) -> RequestState | None:
         """Return the newest request at this position; None if there is none."""
-        request = newest_in_state(self.attempt.claim.state, self.position)
+        request = newest_request_in(self.attempt.claim.state, self.position)
         if request is not None and request.status == "open":
             return request
-        request = await find(self.attempt, self.branch, partial(read_newest, self.attempt.claim.key, self.position))
+        request = await await_read(
+            self.attempt, self.branch, partial(read_newest_request, self.attempt.claim.key, self.position)
+        )
         if self.branch.is_stopped:
             raise BranchStopped
         return request
@@ -117,9 +119,9 @@ class RequestWait(ABC):
     def _on_closed(self, changes: Mapping[int, Change]) -> None:
         """Look up the request after an event has reported that it is closed."""
         claim = self.attempt.claim
-        request = newest_in_state(claim.state, self.position)
+        request = newest_request_in(claim.state, self.position)
         if request is None:
-            look_up(self.attempt, partial(read_newest, claim.key, self.position), self._on_found)
+            start_read(self.attempt, partial(read_newest_request, claim.key, self.position), self._on_found)
         else:
             self._on_found(request)
 
@@ -145,17 +147,17 @@ def _moment_of(attempt: Attempt, position: str, request: RequestState) -> Moment
         # A request's id ends with the number of the event that opened it.
         return Moment(request.expires_at or 0, int(request.id.rpartition("-")[2]), is_early=not is_recorded)
     if event is None or not is_recorded:
-        return Moment(request.closed_at or 0, attempt.claim.seen + 1, is_early=True)
+        return Moment(request.closed_at or 0, attempt.claim.last_seen_event + 1, is_early=True)
     # The message was already stored when the code began to wait.
     if "sent" in fields:
         return Moment(fields["sent"]["at"], fields["sent"]["afterEvent"], fields["message"], is_early=True)
     return Moment(event.at, event.number, fields.get("message", 0))
 
 
-def newest_in_state(state: RunState, position: str) -> RequestState | None:
+def newest_request_in(state: RunState, position: str) -> RequestState | None:
     """Return the newest request at a position that the run's state has; None if it has none.
 
-    The state has only the open requests and those that closed last. `read_newest` also finds older ones.
+    The state has only the open requests and those that closed last. `read_newest_request` also finds older ones.
     """
     for request in reversed(state.requests):
         if request.position == position:
@@ -163,7 +165,7 @@ def newest_in_state(state: RunState, position: str) -> RequestState | None:
     return None
 
 
-def read_newest(run_key: int, position: str, reader: Reader) -> RequestState | None:
+def read_newest_request(run_key: int, position: str, reader: Reader) -> RequestState | None:
     """Read the newest request at a position from the store; None if there is none."""
     rows = reader.rows("request_at", (run_key, position))
     return RequestState._make(rows[0]) if rows else None

@@ -38,34 +38,34 @@ class Undo(NamedTuple):
 
 
 @dataclass(eq=False)
-class Block:
+class OpenBlock:
     """A saga block that has neither completed nor finished its rollback.
 
     Attributes:
         position: the position of the `ctx.saga` call.
-        branch: the branch number in the positions of the body. The rollback has the next number. A retry that starts
-            the block again uses higher numbers, and so gets new idempotency keys.
+        body_branch: the branch number in the positions of the body. The rollback has the next number. A retry that
+            starts the block again uses higher numbers, and so gets new idempotency keys.
         outer: the block that directly contains this block; None if it is not nested.
-        inner: the positions of the open blocks directly inside this block.
+        inner_positions: the positions of the open blocks directly inside this block.
         undos: the registered undos, including those of inner blocks that have completed.
     """
 
     position: str
-    branch: int
-    outer: Block | None
-    inner: set[str] = field(default_factory=set)
+    body_branch: int
+    outer: OpenBlock | None
+    inner_positions: set[str] = field(default_factory=set)
     undos: list[Undo] = field(default_factory=list)
 
     @property
-    def body(self) -> str:
+    def body_prefix(self) -> str:
         """The prefix of the positions in the body, such as ``3.1.`` for a block at position 3."""
-        return body_prefix(self.position, self.branch)
+        return body_prefix(self.position, self.body_branch)
 
     @property
-    def rollback(self) -> str:
+    def rollback_prefix(self) -> str:
         """The prefix of the positions in the rollback, such as ``3.2.`` for a block at position 3."""
-        return rollback_prefix(self.position, self.branch)
+        return rollback_prefix(self.position, self.body_branch)
 
-    def newest_first(self) -> list[Undo]:
+    def undos_newest_first(self) -> list[Undo]:
         """Return the block's undos in the order in which a rollback runs them."""
         return sorted(self.undos, key=lambda undo: undo.order, reverse=True)

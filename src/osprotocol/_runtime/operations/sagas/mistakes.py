@@ -13,14 +13,14 @@ from typing import Any, NamedTuple
 
 from osprotocol._introspection.bytecode import first_name_in
 from osprotocol._introspection.closures import cells_of
-from osprotocol._runtime.operations.sagas.block import Block
+from osprotocol._runtime.operations.sagas.block import OpenBlock
 from osprotocol.context import Context
 from osprotocol.workflow import Workflow, step_definition
 
 _PASS_ARGUMENTS = "write saga.undo(function, argument)"
 
 
-def problem_with(fn: object, args: tuple[Any, ...], kwargs: dict[str, Any]) -> str | None:
+def undo_problem(fn: object, args: tuple[Any, ...], kwargs: dict[str, Any]) -> str | None:
     """Return a message that says why ``fn(*args, **kwargs)`` cannot run as an undo; None if no check fails."""
     if isinstance(fn, Workflow):
         return f"{fn.name} is a workflow or task; an undo is a step, so pass a function or a @step"
@@ -60,7 +60,7 @@ class _Capture(NamedTuple):
     value: object
 
 
-class Closures:
+class LoopVariableDetector:
     """Detects undos whose closures share a loop variable, so that all of them would see its last value.
 
     An example is ``for item in items: saga.undo(lambda: release(item))``. A wrong guess only logs a warning. Each
@@ -68,10 +68,10 @@ class Closures:
     """
 
     def __init__(self) -> None:
-        self._last: dict[tuple[CodeType, str], _Capture] = {}
+        self._last_capture_by_variable: dict[tuple[CodeType, str], _Capture] = {}
         """The latest capture of each variable, by the undo's function code and the variable's name."""
 
-    def warning_for(self, fn: Callable[..., Any], block: Block) -> str | None:
+    def warning_for(self, fn: Callable[..., Any], block: OpenBlock) -> str | None:
         """Remember what `fn` captures, and return a warning if an earlier undo shares a variable that has changed.
 
         Only undos with the same function code are compared. None means that there is nothing to warn of.
@@ -83,8 +83,8 @@ class Closures:
             block = block.outer
         for name, cell in cells_of(fn):
             current = _Capture(block.position, cell, cell.cell_contents)
-            earlier = self._last.get((fn.__code__, name), current)
-            self._last[fn.__code__, name] = current
+            earlier = self._last_capture_by_variable.get((fn.__code__, name), current)
+            self._last_capture_by_variable[fn.__code__, name] = current
             is_shared = earlier.block == block.position and earlier.cell is cell
             if is_shared and earlier.value is not cell.cell_contents:
                 return f"several undos share the variable {name!r}, and will all see its last value; {_PASS_ARGUMENTS}"

@@ -22,9 +22,9 @@ from osprotocol._runtime.operations.sagas.unfinished import UnfinishedWork
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
-_ERROR_CHARACTERS = 500
+_MAX_ERROR_CHARACTERS = 500
 """How many characters of an undo's error a prompt shows."""
-_SKIP_UNDO = "'skip' to continue without it; then its work stays, and the run cannot be retried."
+_SKIP_UNDO_HINT = "'skip' to continue without it; then its work stays, and the run cannot be retried."
 
 
 class Question(NamedTuple):
@@ -44,21 +44,21 @@ class Question(NamedTuple):
     prompt: str
 
 
-def after_failure(name: str, position: str, failure: dict[str, Any]) -> Question:
+def about_failed_undo(name: str, position: str, failure: dict[str, Any]) -> Question:
     """Return the question about an undo that has no retries left. `failure` is the record of its last error."""
-    error = f"{failure['type']}: {failure['message']}"[:_ERROR_CHARACTERS]
+    error = f"{failure['type']}: {failure['message']}"[:_MAX_ERROR_CHARACTERS]
     retry = "Answer 'retry' to run it again with the same idempotency key"
-    return Question("failed", name, position, f"The undo {name!r} failed ({error}). {retry}, or {_SKIP_UNDO}")
+    return Question("failed", name, position, f"The undo {name!r} failed ({error}). {retry}, or {_SKIP_UNDO_HINT}")
 
 
-def after_time_limit(name: str, position: str) -> Question:
+def about_overdue_undo(name: str, position: str) -> Question:
     """Return the question about an undo that the run's own ``graceful_timeout_ms`` has cut off."""
     problem = f"The undo {name!r} did not finish within graceful_timeout_ms, so it may or may not have had its effect"
     retry = "Answer 'retry' to run it again with the same idempotency key and without that limit"
-    return Question("overdue", name, position, f"{problem}. {retry}, or {_SKIP_UNDO}")
+    return Question("overdue", name, position, f"{problem}. {retry}, or {_SKIP_UNDO_HINT}")
 
 
-def about_unfinished(name: str, position: str, description: str) -> Question:
+def about_unfinished_work(name: str, position: str, description: str) -> Question:
     """Return the question about a step or child run that is still running, and so may still have an effect."""
     prompt = (
         f"The rollback waits for {description}, which has not ended within the cleanup time. "
@@ -90,7 +90,7 @@ class UndoRequest(RequestWait):
             replayed = await replay_outcome(attempt, self.branch, self.position, recorded.completed)
             return _action_in(replayed.value)
         await attempt.pass_boundary(self.branch, durable=False)
-        with unfinished_work.resolving(self._wait, lambda: self.is_waiting and is_resolved()):
+        with unfinished_work.resolve_when(self._wait, lambda: self.is_waiting and is_resolved()):
             action: str | None = await self.outcome(is_opened=recorded is not None)
         # The action is None if the problem went away before anyone answered.
         return action or await self._withdraw()
@@ -101,10 +101,10 @@ class UndoRequest(RequestWait):
         await attempt.pass_boundary(self.branch, durable=False)
         attempt.claim.log("info", "the work that the rollback waited for has ended, so the rollback continues")
         attempt.write_buffer.send(c.Withdraw(attempt.claim.epoch, self.position))
-        await attempt.journal.conclude(self.branch, self._entry("retry"))
+        await attempt.journal.record_outcome(self.branch, self._answer_entry("retry"))
         return "retry"
 
-    def _entry(self, action: str) -> c.Entry:
+    def _answer_entry(self, action: str) -> c.Entry:
         """Return the journal entry that records an answer."""
         return c.Entry("request.completed", self.position, "attention", value=encode({"action": action}))
 
@@ -118,7 +118,7 @@ class UndoRequest(RequestWait):
 
     def on_decided(self, request: RequestState) -> None:
         action = _action_in(request.answer)
-        self.deliver(request, action, self._entry(action))
+        self.deliver(request, action, self._answer_entry(action))
 
 
 def _action_in(answer: str | None) -> str:

@@ -21,25 +21,25 @@ from osprotocol._foundation.clock import US_PER_MS, Timer
 from osprotocol._foundation.tasks import within
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import is_undo_request
-from osprotocol._lifecycle.positions import after
+from osprotocol._lifecycle.positions import next_position
 from osprotocol._lifecycle.saga_records import HALTING_CAUSES, ROLLED_BACK, ROLLING_BACK, SAGA, Cause
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, BranchGroup, RollbackWait, Wait, Withdrawn
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, replay_outcome
 from osprotocol._runtime.operations.sagas import questions
-from osprotocol._runtime.operations.sagas.block import Block, Undo
+from osprotocol._runtime.operations.sagas.block import OpenBlock, Undo
 from osprotocol._runtime.operations.sagas.questions import Question, UndoRequest
 from osprotocol._runtime.operations.sagas.undo import UndoCall
-from osprotocol._runtime.operations.sagas.unfinished import UnfinishedWork, Work
+from osprotocol._runtime.operations.sagas.unfinished import RunningWork, UnfinishedWork
 from osprotocol._runtime.signals import BranchStopped
-from osprotocol._runtime.stored.events import KEY
+from osprotocol._runtime.stored.events import IDEMPOTENCY_KEY_FIELD
 from osprotocol._runtime.stored.markers import AbandonedSaga
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
 
 _RECHECK_US = 50 * US_PER_MS
-"""How soon `_TimeLimit` tries again if it has expired while the undo cannot be interrupted."""
+"""How soon `_UndoTimeLimit` tries again if it has expired while the undo cannot be interrupted."""
 
 
 class Rollback(BranchGroup):
@@ -60,10 +60,10 @@ class Rollback(BranchGroup):
     def __init__(
         self,
         attempt: Attempt,
-        block: Block,
+        block: OpenBlock,
         cause: Cause,
         unfinished_work: UnfinishedWork,
-        on_end: Callable[[Block], None],
+        on_end: Callable[[OpenBlock], None],
         *,
         is_abandoned: bool,
     ) -> None:
@@ -73,23 +73,23 @@ class Rollback(BranchGroup):
         self._cause = cause
         self._is_abandoned = is_abandoned
         self._is_code_halted = is_abandoned or cause in HALTING_CAUSES
-        self._work = unfinished_work
+        self._unfinished_work = unfinished_work
         self._on_end = on_end
-        self._undos = block.newest_first()
-        self._skipped: list[str] = []
+        self._undos = block.undos_newest_first()
+        self._skipped_undos: list[str] = []
         """The names of the undos that a person has skipped."""
         self._has_skipped_wait = False
         """Whether a person has let the rollback continue while other work was still running."""
-        self._waiting_code: Wait | None = None
+        self._join_wait: Wait | None = None
         """The wait of the branch that is suspended in `join`; None until a branch has joined."""
         self._may_code_continue = False
-        self._branch = attempt.spawn(self._run(), block.rollback, None, self)
-        self.limit = _TimeLimit(attempt, self._branch)
+        self._branch = attempt.spawn(self._run(), block.rollback_prefix, None, self)
+        self.time_limit = _UndoTimeLimit(attempt, self._branch)
 
-    def first_record(self) -> c.Entry:
+    def start_entry(self) -> c.Entry:
         """Return the journal entry that marks the start of the rollback."""
         value = encode({"cause": self._cause, "undos": [undo.name for undo in self._undos]})
-        return c.Entry(ROLLING_BACK, f"{self._block.rollback}1", SAGA, value=value)
+        return c.Entry(ROLLING_BACK, f"{self._block.rollback_prefix}1", SAGA, value=value)
 
     async def join(self, branch: Branch) -> asyncio.CancelledError | None:
         """Suspend the branch that leaves the block until the rollback has finished.
@@ -101,9 +101,9 @@ class Rollback(BranchGroup):
         """
         cancel = None
         while not self._may_code_continue:
-            self._waiting_code = RollbackWait()
+            self._join_wait = RollbackWait()
             try:
-                await self._attempt.scheduler.wait_on(branch, self._waiting_code)
+                await self._attempt.scheduler.wait_on(branch, self._join_wait)
             except asyncio.CancelledError as error:
                 cancel = error
             except BranchStopped:
@@ -115,12 +115,12 @@ class Rollback(BranchGroup):
             await self._begin()
             await self._await_body()
             for undo in self._undos:
-                await self._undo(undo)
+                await self._run_undo(undo)
             await self._end()
         except Exception as error:  # noqa: BLE001 - no code awaits this branch, so the run would hang
             self._attempt.worker.fail_attempt(self._attempt, error)
         finally:
-            self.limit.stop()
+            self.time_limit.stop()
 
     async def _begin(self) -> None:
         """Replay or write the rollback's first record."""
@@ -131,22 +131,22 @@ class Rollback(BranchGroup):
         # else. No code has led to an abandoned rollback, so there is nothing to check.
         if not self._is_abandoned:
             check_recorded(self._attempt, position, OperationCall(SAGA, SAGA))
-        await self._conclude(self.first_record())
+        await self._replay_or_record(self.start_entry())
 
     async def _end(self) -> None:
         """Replay or write the rollback's last record, close the block, and resume the code unless it is halted."""
         position = self._branch.next_position()
-        value = encode({"skipped": self._skipped, "skippedWait": self._has_skipped_wait})
+        value = encode({"skipped": self._skipped_undos, "skippedWait": self._has_skipped_wait})
         # The marker shows later passes that no code saw this rollback end, so they may abandon the block too.
         if self._is_abandoned and position not in self._attempt.history.recorded:
             self._attempt.journal.mark(self.position, AbandonedSaga())
-        await self._conclude(c.Entry(ROLLED_BACK, position, SAGA, value=value))
+        await self._replay_or_record(c.Entry(ROLLED_BACK, position, SAGA, value=value))
         self._on_end(self._block)
         self._may_code_continue = not self._is_code_halted
-        if self._waiting_code is not None:
-            self._attempt.scheduler.resolve(self._waiting_code)
+        if self._join_wait is not None:
+            self._attempt.scheduler.resolve(self._join_wait)
 
-    async def _conclude(self, entry: c.Entry) -> None:
+    async def _replay_or_record(self, entry: c.Entry) -> None:
         """Replay the record at the branch's current position, or write `entry` if there is none.
 
         A new record waits until the whole journal has been replayed. So an error that changed code raises during the
@@ -158,55 +158,55 @@ class Rollback(BranchGroup):
             await replay_outcome(attempt, branch, branch.position, recorded.last)
         else:
             await attempt.pass_boundary(branch, durable=False)
-            await attempt.journal.conclude(branch, entry)
+            await attempt.journal.record_outcome(branch, entry)
 
     # ---------------------------------------------------------------- the undos
 
-    async def _undo(self, undo: Undo) -> None:
+    async def _run_undo(self, undo: Undo) -> None:
         """Execute an undo until it succeeds or a person skips it."""
-        key = f"{self._attempt.claim.state.root_of_steps}:{undo.position}"
+        key = f"{self._attempt.claim.state.step_key_prefix}:{undo.position}"
         while (failure := await self._execute(undo, key)) is not None:
             answer = await self._ask(self._question_after(undo, failure))
             if answer == "skip":
                 self._skip(undo)
                 return
             # Retry with the key that the failed execution used. A transactional step adds a random part to its key.
-            key = failure.get(KEY, key)
-            await self._await_own_threads()
-        await self._await_own_threads()
+            key = failure.get(IDEMPOTENCY_KEY_FIELD, key)
+            await self._await_undo_threads()
+        await self._await_undo_threads()
 
-    async def _await_own_threads(self) -> None:
+    async def _await_undo_threads(self) -> None:
         """Wait for the threads that the undos have left running.
 
         A try that was cut off must not run beside the next undo, or undo the work of a later retry of the run.
         """
-        await self._await_end_of(lambda: next(self._work.steps_at(self._block.rollback), None))
+        await self._await_end_of(lambda: next(self._unfinished_work.steps_under(self._block.rollback_prefix), None))
 
     async def _execute(self, undo: Undo, key: str) -> dict[str, Any] | None:
         """Execute an undo with its retries, at the next position. Return the record of its failure; None on success."""
-        self.limit.begin_undo()
-        call = UndoCall(self._attempt, self._branch, undo, key, self.limit.stopped)
+        self.time_limit.begin_undo()
+        call = UndoCall(self._attempt, self._branch, undo, key, self.time_limit.stopped)
         failure: dict[str, Any] | None = await within(undo.variables, call.perform())
-        self.limit.end_undo()
+        self.time_limit.end_undo()
         return failure
 
     def _question_after(self, undo: Undo, failure: dict[str, Any]) -> Question:
         """Return the question about a failed undo. If the time limit has cut the undo off, also lift that limit."""
         if failure["type"] != Withdrawn.__name__:
-            return questions.after_failure(undo.name, self._branch.position, failure)
-        self.limit.lift()  # whoever answers wants the rollback to finish
-        return questions.after_time_limit(undo.name, self._branch.position)
+            return questions.about_failed_undo(undo.name, self._branch.position, failure)
+        self.time_limit.lift()  # whoever answers wants the rollback to finish
+        return questions.about_overdue_undo(undo.name, self._branch.position)
 
     def _skip(self, undo: Undo) -> None:
-        self._skipped.append(undo.name)
+        self._skipped_undos.append(undo.name)
         self._attempt.claim.warn_once(f"the undo {undo.name} from position {undo.position} was skipped")
 
     async def _ask(self, question: Question, is_resolved: Callable[[], bool] = lambda: False) -> str:
         """Ask a person, and return ``retry`` or ``skip``. Once `is_resolved` returns True, the answer is ``retry``."""
-        self.limit.stop()
-        answer = await UndoRequest(self._attempt, self._branch, question).ask(self._work, is_resolved)
+        self.time_limit.stop()
+        answer = await UndoRequest(self._attempt, self._branch, question).ask(self._unfinished_work, is_resolved)
         if answer == "skip":
-            self._work.ignore_threads(self._block)
+            self._unfinished_work.ignore_threads(self._block)
         return answer
 
     # ------------------------------------------------ waiting for unfinished work
@@ -215,20 +215,20 @@ class Rollback(BranchGroup):
         """Wait until the blocks nested in this block have closed, and its steps and child runs have ended."""
         attempt, block = self._attempt, self._block
         # If the rollback has a later record, an earlier pass has already got past this point.
-        is_new = after(self._branch.position) not in attempt.history.recorded
+        is_new = next_position(self._branch.position) not in attempt.history.recorded
         if is_new:
             # Wait for the commit, so that the store has every request and child run that the block has started.
             await attempt.pass_boundary(self._branch, durable=True)
             if self._is_code_halted:
                 self._withdraw_waits()
-            if block.inner:
-                await self._work.wait_until(self._branch, lambda: not block.inner, Wait())
+            if block.inner_positions:
+                await self._unfinished_work.wait_until(self._branch, lambda: not block.inner_positions, Wait())
         await self._await_end_of(self._unfinished_in_body)
 
-    def _unfinished_in_body(self) -> Work | None:
+    def _unfinished_in_body(self) -> RunningWork | None:
         """Return a step or child run of the block's body that has not ended; None if all have."""
-        step = next(self._work.steps_at(self._block.body), None)
-        return step or next(iter(self._work.children_in(self._block)), None)
+        step = next(self._unfinished_work.steps_under(self._block.body_prefix), None)
+        return step or next(iter(self._unfinished_work.children_in(self._block)), None)
 
     def _withdraw_waits(self) -> None:
         """Close the open requests in the block and cancel its child runs, which halted code cannot do itself.
@@ -238,30 +238,34 @@ class Rollback(BranchGroup):
         claim, write_buffer = self._attempt.claim, self._attempt.write_buffer
         for request in claim.state.requests:
             position = request.position or ""
-            if request.is_open and position.startswith(self._block.body) and not is_undo_request(request):
+            if request.is_open and position.startswith(self._block.body_prefix) and not is_undo_request(request):
                 write_buffer.send(c.Withdraw(claim.epoch, position))
         cancel = c.Cancel(f"run:{claim.id}", "the parent run is rolling back", following=True)
-        for work in self._work.children_in(self._block):
-            assert work.child is not None
-            write_buffer.transact(partial(_cancel_child, work.child, cancel))
+        for work in self._unfinished_work.children_in(self._block):
+            assert work.child_key is not None
+            write_buffer.transact(partial(_cancel_child, work.child_key, cancel))
 
-    async def _await_end_of(self, find_work: Callable[[], Work | None]) -> None:
+    async def _await_end_of(self, find_work: Callable[[], RunningWork | None]) -> None:
         """Wait until `find_work` returns None, or a person answers ``skip``."""
-        while (question := await self._question_about(find_work)) is not None:
+        while (question := await self._question_if_overdue(find_work)) is not None:
             if await self._ask(question, lambda: find_work() is None) == "skip":
                 self._has_skipped_wait = True
                 return
 
-    async def _question_about(self, find_work: Callable[[], Work | None]) -> Question | None:
+    async def _question_if_overdue(self, find_work: Callable[[], RunningWork | None]) -> Question | None:
         """Wait for unfinished work, and return the question to ask if it outlasts the cleanup time; else None."""
         attempt = self._attempt
-        next_record = attempt.history.recorded.get(after(self._branch.position))
+        next_record = attempt.history.recorded.get(next_position(self._branch.position))
         # An earlier pass has already waited here. If it went on to ask a person, return a placeholder question, so that
         # the caller replays the recorded request.
         if next_record is not None:
-            return questions.about_unfinished(SAGA, self.position, "earlier work") if next_record.is_attention else None
-        work = await self._work.wait_for(self._branch, find_work)
-        return None if work is None else questions.about_unfinished(work.name, work.position, work.description)
+            return (
+                questions.about_unfinished_work(SAGA, self.position, "earlier work")
+                if next_record.is_attention
+                else None
+            )
+        work = await self._unfinished_work.wait_for(self._branch, find_work)
+        return None if work is None else questions.about_unfinished_work(work.name, work.position, work.description)
 
 
 def _cancel_child(key: int, cancel: c.Cancel, transaction: Transaction) -> None:
@@ -270,7 +274,7 @@ def _cancel_child(key: int, cancel: c.Cancel, transaction: Transaction) -> None:
         transaction.apply(key, cancel)
 
 
-class _TimeLimit:
+class _UndoTimeLimit:
     """Cuts off an undo of a cancelled run when the run's own ``graceful_timeout_ms`` has passed.
 
     The default cleanup time never cuts off an undo. The undos share one period, which begins with the first undo after

@@ -23,16 +23,16 @@ from osprotocol._introspection.cleanup import is_in_cleanup
 from osprotocol._introspection.stacks import frames_of_branch
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAGAS
-from osprotocol._lifecycle.positions import after, host_of
+from osprotocol._lifecycle.positions import host_of, next_position
 from osprotocol._lifecycle.saga_records import COMPLETED, SAGA, STARTED, UNDO_REGISTERED, Cause
-from osprotocol._runtime.calls.describe import Arguments, DescribedStep, OperationCall, copied, unpacked
+from osprotocol._runtime.calls.describe import Arguments, DescribedStep, OperationCall, copy_arguments, unwrap_partial
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
-from osprotocol._runtime.core.branches import BESIDE, Branch, Wait
+from osprotocol._runtime.core.branches import RELATED_POSITIONS, Branch, Wait
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded
-from osprotocol._runtime.operations.sagas.block import Block, Undo
-from osprotocol._runtime.operations.sagas.mistakes import Closures, problem_with
-from osprotocol._runtime.operations.sagas.supervisor import LEFT_OPEN, supervisor_of
+from osprotocol._runtime.operations.sagas.block import OpenBlock, Undo
+from osprotocol._runtime.operations.sagas.mistakes import LoopVariableDetector, undo_problem
+from osprotocol._runtime.operations.sagas.supervisor import LEFT_OPEN_PROBLEM, supervisor_of
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.stored.fingerprints import CallDetails, with_details
@@ -42,7 +42,7 @@ from osprotocol._values.json import decode, encode
 from osprotocol.errors import InvalidOptionError
 from osprotocol.workflow import StepDefinition, step_definition
 
-_ENDING = frozenset(("cancel", "timeout", "halt"))
+_ENDING_HOLDS = frozenset(("cancel", "timeout", "halt"))
 """The holds of the start barrier that mean that the attempt is ending. Under them, no block starts or completes."""
 _ROLLBACK_FRAMES = 50
 """An upper bound on the stack frames that it takes to start a rollback and wait for it."""
@@ -53,7 +53,7 @@ class EmbeddedSaga(Saga):
 
     _branch: Branch
     """The branch that entered the block."""
-    _was_stopped: bool
+    _began_in_cleanup: bool
     """Whether the block was entered in the cleanup code of a stopped branch. That stop does not interrupt the block."""
     _has_yielded = False
     """Whether the code has yielded to the event loop since it entered the block."""
@@ -63,35 +63,35 @@ class EmbeddedSaga(Saga):
 
     def __init__(self, attempt: Attempt, call_site: CallSite) -> None:
         self._attempt = attempt
-        self._call = call_site
+        self._call_site = call_site
         self._supervisor = supervisor_of(attempt)
-        self._block: Block | None = None
+        self._block: OpenBlock | None = None
 
     # ----------------------------------------------------------------- entering
 
     def __enter__(self) -> NoReturn:
-        raise _misuse(self._call, "needs 'async with', not 'with'")
+        raise _misuse_error(self._call_site, "needs 'async with', not 'with'")
 
     __exit__ = __enter__  # `with` looks up both methods before it calls `__enter__`
 
     async def __aenter__(self) -> Self:
         if self._block is not None:
-            raise _misuse(self._call, "was entered twice; call ctx.saga() for each block")
+            raise _misuse_error(self._call_site, "was entered twice; call ctx.saga() for each block")
         # Fail before the block does any work, and not later when its rollback would overflow the stack.
-        _check_stack(_ROLLBACK_FRAMES)
-        branch = self._branch = self._calling_branch(self._call)
-        self._was_stopped = branch.is_stopped and is_in_cleanup(frames_of_branch())
-        await self._let_ending_arrive()
+        _require_stack_room(_ROLLBACK_FRAMES)
+        branch = self._branch = self._calling_branch(self._call_site)
+        self._began_in_cleanup = branch.is_stopped and is_in_cleanup(frames_of_branch())
+        await self._receive_pending_interruption()
         position = branch.next_position()
-        self._block = self._supervisor.open(position, self._claim_start(position))
-        branch.enter_block(self._block.body)
+        self._block = self._supervisor.open(position, self._replay_or_record_start(position))
+        branch.enter_block(self._block.body_prefix)
         self._attempt.scheduler.loop.call_soon(setattr, self, "_has_yielded", True)
         return self
 
-    def _claim_start(self, position: str) -> int:
+    def _replay_or_record_start(self, position: str) -> int:
         """Replay or write the block's first record, and return the branch number of the block's body."""
         attempt = self._attempt
-        recorded = check_recorded(attempt, position, _Edge(STARTED))
+        recorded = check_recorded(attempt, position, _BlockEdge(STARTED))
         if recorded is not None:
             return int(decode(recorded.last.value)["branch"])
         if attempt.history.has_passed(position) and attempt.stop_if_unclaimed("it has a new ctx.saga() before that"):
@@ -105,24 +105,28 @@ class EmbeddedSaga(Saga):
         """Return the branch that is calling the saga. Reject calls from code that `ctx.host` runs."""
         branch = self._attempt.enter(call_site)
         if branch.task is None or host_of(branch.position):
-            raise _misuse(
+            raise _misuse_error(
                 call_site, "has no fixed order in code that ctx.host runs; call it in the workflow, before that"
             )
         return branch
 
-    async def _let_ending_arrive(self) -> None:
+    async def _receive_pending_interruption(self) -> None:
         """Before the block starts or completes, let the code receive a pending cancel, stop or timeout.
 
         An edge does not normally suspend the code, so the code would otherwise run past these. An edge that the journal
         already has is replayed without waiting.
         """
         attempt, branch = self._attempt, self._branch
-        position = after(branch.position)
+        position = next_position(branch.position)
         if position in attempt.history.recorded:
             return
         attempt.barrier.update()  # the timeout may have passed since the last commit
-        is_stopped = branch.is_stopped and not self._was_stopped
-        if is_stopped or self._supervisor.is_being_undone(position) or not _ENDING.isdisjoint(attempt.barrier.holds):
+        is_stopped = branch.is_stopped and not self._began_in_cleanup
+        if (
+            is_stopped
+            or self._supervisor.is_being_undone(position)
+            or not _ENDING_HOLDS.isdisjoint(attempt.barrier.holds)
+        ):
             await ContextOperation(attempt, "ctx.saga", _wait_at_edge)
 
     # -------------------------------------------------------------- registering
@@ -130,28 +134,28 @@ class EmbeddedSaga(Saga):
     def undo(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> None:
         call_site, block = called("saga.undo"), self._block
         branch = self._calling_branch(call_site)
-        if block is None or not branch.prefix.startswith(block.body):
-            raise _misuse(
+        if block is None or not branch.prefix.startswith(block.body_prefix):
+            raise _misuse_error(
                 call_site, "is outside the block of its saga; call it inside 'async with ctx.saga() as saga:'"
             )
         if isinstance(fn, partial):
-            fn, args, kwargs = unpacked(fn, args, kwargs)
-        if (problem := problem_with(fn, args, kwargs)) is not None:
-            raise _misuse(call_site, problem)
-        if (warning := self._attempt.local(Closures).warning_for(fn, block)) is not None:
+            fn, args, kwargs = unwrap_partial(fn, args, kwargs)
+        if (problem := undo_problem(fn, args, kwargs)) is not None:
+            raise _misuse_error(call_site, problem)
+        if (warning := self._attempt.local(LoopVariableDetector).warning_for(fn, block)) is not None:
             self._attempt.worker.running.warn_of_code(
                 self._attempt.claim, f"saga.undo at {location_of(call_site)}: {warning}"
             )
         definition = step_definition(fn)
         definition.result.check()
         arguments = Arguments(args, kwargs)
-        copies = copied(args, kwargs)
+        copies = copy_arguments(args, kwargs)
         position = branch.next_position()
-        order = self._claim_undo(_Registration(self._attempt, position, definition, arguments, block))
+        order = self._replay_or_record_undo(_UndoRegistration(self._attempt, position, definition, arguments, block))
         if order is not None:
             block.undos.append(Undo(order, position, definition, copies, contextvars.copy_context()))
 
-    def _claim_undo(self, registration: _Registration) -> int | None:
+    def _replay_or_record_undo(self, registration: _UndoRegistration) -> int | None:
         """Replay or write the registration of an undo, and return the undo's `order`.
 
         None means that the rollback has already begun, so the undo will not run.
@@ -167,7 +171,7 @@ class EmbeddedSaga(Saga):
         if attempt.history.has_passed(position) and attempt.stop_if_unclaimed("it has a new undo before that"):
             raise Unwind
         attempt.journal.record(registration.entry())
-        return next(self._supervisor.new_orders)
+        return next(self._supervisor.new_undo_orders)
 
     # ------------------------------------------------------------------ leaving
 
@@ -177,13 +181,13 @@ class EmbeddedSaga(Saga):
         block = self._block
         if self._attempt.claim.is_over:
             return  # the run is only being unloaded from this worker, so nothing rolls back
-        is_own_task = block is not None and self._attempt.scheduler.branch_here() is self._branch
+        is_own_task = block is not None and self._attempt.scheduler.current_branch() is self._branch
         # asyncio closes an abandoned async generator at an unpredictable time, which a replay could not repeat.
-        # `Supervisor.close_leftovers` rolls the block back when the workflow's function ends.
+        # `SagaSupervisor.close_leftovers` rolls the block back when the workflow's function ends.
         if isinstance(error, GeneratorExit) and not is_own_task:
             return
-        if block is None or not is_own_task or self._branch.prefix != block.body:
-            raise _misuse(self._call, LEFT_OPEN)
+        if block is None or not is_own_task or self._branch.prefix != block.body_prefix:
+            raise _misuse_error(self._call_site, LEFT_OPEN_PROBLEM)
         if error is not None:
             await self._roll_back(block, error)
             return
@@ -195,22 +199,22 @@ class EmbeddedSaga(Saga):
         if self._late_cancel is not None:
             raise self._late_cancel
 
-    async def _complete(self, block: Block) -> None:
+    async def _complete(self, block: OpenBlock) -> None:
         """Record the normal end of the block, and close it. If this raises, the caller rolls the block back."""
         attempt = self._attempt
-        attempt.enter(self._call)  # raises if code in the block has misused the context
-        while not await self._claim_end(block):
+        attempt.enter(self._call_site)  # raises if code in the block has misused the context
+        while not await self._replay_or_record_end(block):
             # The store has a cancel. Free the position, so that the next iteration receives the cancel.
-            self._branch.return_position()
+            self._branch.release_position()
         self._supervisor.complete(block)
         self._branch.leave_block()
 
-    async def _claim_end(self, block: Block) -> bool:
+    async def _replay_or_record_end(self, block: OpenBlock) -> bool:
         """Replay or write the block's last record. Return False, and write nothing, if the store has a new cancel."""
         attempt = self._attempt
-        await self._let_ending_arrive()
+        await self._receive_pending_interruption()
         position = self._branch.next_position()
-        if check_recorded(attempt, position, _Edge(COMPLETED)) is not None:
+        if check_recorded(attempt, position, _BlockEdge(COMPLETED)) is not None:
             return True
         if attempt.history.has_passed(position) and attempt.stop_if_unclaimed("its saga ends before that"):
             raise Unwind
@@ -220,7 +224,7 @@ class EmbeddedSaga(Saga):
         attempt.journal.record(entry)
         return True
 
-    def _may_miss_cancel(self, block: Block) -> bool:
+    def _may_miss_cancel(self, block: OpenBlock) -> bool:
         """Return whether the block's end must check the store for a cancel that this worker has not seen yet.
 
         Without the check, such a cancel would end the run with the block's work done and its undos never run. The check
@@ -241,7 +245,7 @@ class EmbeddedSaga(Saga):
         def record(transaction: Transaction) -> bool:
             if transaction.state(claim.key).cancel == "cancelling":
                 # Commit a change anyway, so that the attempt receives the state with the cancel.
-                transaction.apply(claim.key, c.Activate(claim.epoch, claim.seen))
+                transaction.apply(claim.key, c.Activate(claim.epoch, claim.last_seen_event))
                 return False
             claim.record_in(transaction, entry)
             return True
@@ -266,12 +270,12 @@ class EmbeddedSaga(Saga):
                     self._late_cancel = cancel
         return commit_results[0]
 
-    async def _roll_back(self, block: Block, error: BaseException) -> None:
+    async def _roll_back(self, block: OpenBlock, error: BaseException) -> None:
         """Run the block's undos. If a cancel arrives meanwhile, raise it afterward in place of `error`."""
         self._branch.note_operation("ctx.saga")
         cancel = await self._supervisor.roll_back(block, self._cause_of(error)).join(self._branch)
         self._branch.leave_block()
-        vars(error).setdefault(BESIDE, []).append(block.position)  # so that a retry begins the block again
+        vars(error).setdefault(RELATED_POSITIONS, []).append(block.position)  # so that a retry begins the block again
         if cancel is not None:
             raise cancel
 
@@ -293,21 +297,21 @@ async def _wait_at_edge(attempt: Attempt, branch: Branch) -> None:
     await attempt.pass_boundary(branch, durable=False)
     # Deliberately not in a `finally` block. After a cancel, the position must stay used, or a replay would mistake the
     # first record of the cleanup for the edge.
-    branch.return_position()
+    branch.release_position()
 
 
-def _check_stack(frames: int) -> None:
+def _require_stack_room(frames: int) -> None:
     """Raise `RecursionError` unless the stack has room for `frames` more frames."""
     if frames:
-        _check_stack(frames - 1)
+        _require_stack_room(frames - 1)
 
 
-def _misuse(call_site: CallSite, problem: str) -> InvalidOptionError:
+def _misuse_error(call_site: CallSite, problem: str) -> InvalidOptionError:
     """Return the error for a wrong use of `ctx.saga` or `Saga.undo`, with the location of the call."""
     return InvalidOptionError(f"{call_site[0]} at {location_of(call_site)}", problem)
 
 
-class _Edge(OperationCall):
+class _BlockEdge(OperationCall):
     """The start or the normal end of a block, as a call that can be compared with the record at its position.
 
     `type` is the type of the expected event: `STARTED` or `COMPLETED`.
@@ -328,11 +332,11 @@ class _Edge(OperationCall):
         raise ValueError("no other record can be accepted for it")
 
 
-class _Registration(DescribedStep):
+class _UndoRegistration(DescribedStep):
     """A call of `Saga.undo`. It is compared with its record like a step, and must also belong to the same block."""
 
     def __init__(
-        self, attempt: Attempt, position: str, definition: StepDefinition, arguments: Arguments, block: Block
+        self, attempt: Attempt, position: str, definition: StepDefinition, arguments: Arguments, block: OpenBlock
     ) -> None:
         super().__init__(attempt.caller, position, definition, arguments)
         self.kind = SAGA

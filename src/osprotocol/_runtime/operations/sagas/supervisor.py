@@ -21,93 +21,95 @@ from osprotocol._lifecycle.saga_records import HALTING_CAUSES, ROLLING_BACK, Cau
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.sagas.abandoned import AbandonedBlocks, has_all_undos
-from osprotocol._runtime.operations.sagas.block import Block
+from osprotocol._runtime.operations.sagas.block import OpenBlock
 from osprotocol._runtime.operations.sagas.rollback import Rollback
 from osprotocol._runtime.operations.sagas.unfinished import UnfinishedWork
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.json import decode
 from osprotocol.errors import InvalidOptionError
 
-LEFT_OPEN = "was not left by the code that entered it; use 'async with', and do not yield to a loop from its block"
+LEFT_OPEN_PROBLEM = (
+    "was not left by the code that entered it; use 'async with', and do not yield to a loop from its block"
+)
 """The end of the error message for a block that was not left properly, such as a block in an unfinished generator."""
 
 
-def supervisor_of(attempt: Attempt) -> Supervisor:
+def supervisor_of(attempt: Attempt) -> SagaSupervisor:
     """Return the attempt's supervisor, and create it on first use."""
-    if isinstance(attempt.sagas, Supervisor):
+    if isinstance(attempt.sagas, SagaSupervisor):
         return attempt.sagas
-    supervisor = Supervisor(attempt)
+    supervisor = SagaSupervisor(attempt)
     attempt.begin_sagas(supervisor)
     return supervisor
 
 
-class Supervisor:
+class SagaSupervisor:
     """The open blocks and the rollbacks of one attempt. `Attempt` calls it through the `Sagas` protocol.
 
     Attributes:
-        new_orders: yields `Undo.order` for the undos that this pass registers for the first time. A replayed undo uses
-            the number of its event, so these numbers start after the newest event.
+        new_undo_orders: yields `Undo.order` for the undos that this pass registers for the first time. A replayed undo
+            uses the number of its event, so these numbers start after the newest event.
     """
 
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
-        self._blocks: dict[str, Block] = {}
+        self._open_blocks: dict[str, OpenBlock] = {}
         """The open blocks by position, in the order in which they were entered."""
         self._rollbacks: dict[str, Rollback] = {}
         """The rollbacks under way, by the position of their block. After a halt, finished rollbacks stay here too."""
-        self._work = UnfinishedWork(attempt)
-        self._abandoned = AbandonedBlocks(attempt, self._blocks)
+        self._unfinished_work = UnfinishedWork(attempt)
+        self._abandoned = AbandonedBlocks(attempt, self._open_blocks)
         self._stored_phase = attempt.claim.state.saga
         """The value of `RunState.saga` that the store has, or was last sent."""
         self._has_seen_cancel = False
-        self._cleanup_since: int | None = None
+        self._cleanup_started_at: int | None = None
         """When the cleanup time of a cancelled run began to count; None while it is not counting."""
-        self._alarm: Timer | None = None
-        self._halted_by: Cause | None = None
+        self._cleanup_timer: Timer | None = None
+        self._halt_cause: Cause | None = None
         """Why the attempt was halted; None if it was not. The cause ``error`` means that a block was abandoned."""
-        self.new_orders = itertools.count(attempt.claim.state.event + 1)
+        self.new_undo_orders = itertools.count(attempt.claim.state.event + 1)
 
     # ------------------------------------------------------------------- blocks
 
     @property
     def has_open_block(self) -> bool:
-        return bool(self._blocks)
+        return bool(self._open_blocks)
 
     def is_in_block(self, position: str) -> bool:
         return self._block_around(position) is not None
 
-    def _block_around(self, position: str) -> Block | None:
+    def _block_around(self, position: str) -> OpenBlock | None:
         """Return the innermost open block that a position is in."""
-        return next((self._blocks[group] for group in groups_around(position) if group in self._blocks), None)
+        return next((self._open_blocks[group] for group in groups_around(position) if group in self._open_blocks), None)
 
     def is_being_undone(self, position: str) -> bool:
         """Return whether a block around `position` has begun to roll back, in this pass or an earlier one."""
         for group in groups_around(position):
-            block = self._blocks.get(group)
-            is_recorded = block is not None and f"{block.rollback}1" in self._attempt.history.recorded
+            block = self._open_blocks.get(group)
+            is_recorded = block is not None and f"{block.rollback_prefix}1" in self._attempt.history.recorded
             if is_recorded or group in self._rollbacks:
                 return True
         return False
 
-    def open(self, position: str, body_branch: int) -> Block:
+    def open(self, position: str, body_branch: int) -> OpenBlock:
         """Register and return the block that the code enters at `position`, whose body has the number `body_branch`."""
-        block = self._blocks[position] = Block(position, body_branch, self._block_around(position))
+        block = self._open_blocks[position] = OpenBlock(position, body_branch, self._block_around(position))
         if block.outer is not None:
-            block.outer.inner.add(position)
+            block.outer.inner_positions.add(position)
         self._store_phase()
         return block
 
-    def complete(self, block: Block) -> None:
+    def complete(self, block: OpenBlock) -> None:
         """Close a block that has ended normally. The block around it, if there is one, takes over its undos."""
         if block.outer is not None:
             block.outer.undos.extend(block.undos)
         self._close(block)
 
-    def roll_back(self, block: Block, cause: Cause) -> Rollback:
+    def roll_back(self, block: OpenBlock, cause: Cause) -> Rollback:
         """Start and return the block's rollback. If a halt has already started the rollback, return that one."""
         if block.position not in self._rollbacks:
             self._rollbacks[block.position] = Rollback(
-                self._attempt, block, cause, self._work, self._close, is_abandoned=block in self._abandoned
+                self._attempt, block, cause, self._unfinished_work, self._close, is_abandoned=block in self._abandoned
             )
             self._store_phase()
         return self._rollbacks[block.position]
@@ -117,19 +119,19 @@ class Supervisor:
 
         An open block is recorded as a misuse of the context, which fails the attempt.
         """
-        while self._blocks:
-            self._attempt.diagnostics.record(InvalidOptionError("ctx.saga", LEFT_OPEN))
-            await self.roll_back(next(reversed(self._blocks.values())), "error").join(root)
+        while self._open_blocks:
+            self._attempt.diagnostics.record(InvalidOptionError("ctx.saga", LEFT_OPEN_PROBLEM))
+            await self.roll_back(next(reversed(self._open_blocks.values())), "error").join(root)
 
-    def _close(self, block: Block) -> None:
+    def _close(self, block: OpenBlock) -> None:
         """Forget a block that has completed or rolled back."""
-        del self._blocks[block.position]
-        if self._halted_by is None:
+        del self._open_blocks[block.position]
+        if self._halt_cause is None:
             # Only without a halt: halted code may still reach the end of its block, and must then find this rollback
             # instead of starting another.
             self._rollbacks.pop(block.position, None)
         if block.outer is not None:
-            block.outer.inner.remove(block.position)
+            block.outer.inner_positions.remove(block.position)
         self._store_phase()
         self._stop_cleanup_clock()
 
@@ -140,7 +142,7 @@ class Supervisor:
         """
         attempt = self._attempt
         phase = None
-        if self._blocks:
+        if self._open_blocks:
             phase = "undoing" if self._rollbacks else "open"
         if phase != self._stored_phase and attempt.cursor.is_caught_up and not attempt.claim.is_over:
             self._stored_phase = phase
@@ -150,10 +152,10 @@ class Supervisor:
 
     def halt(self, cause: Cause) -> None:
         """Stop the code's running steps, and let only rollbacks start anything. `advance` then starts the rollbacks."""
-        if self._halted_by is not None:
+        if self._halt_cause is not None:
             return
         attempt = self._attempt
-        self._halted_by = cause
+        self._halt_cause = cause
         self._stop_cleanup_clock()
         attempt.barrier.halt()
         branches = attempt.scheduler.branches.values()
@@ -169,13 +171,13 @@ class Supervisor:
         if expected is None:
             return False
         if self._abandoned.covers(expected.position):
-            attempt.cursor.pass_over(expected.position)
+            attempt.cursor.skip(expected.position)
             attempt.scheduler.loop.call_soon(attempt.pump)
             return True
         if expected.last.type != ROLLING_BACK:
             return False
         cause = decode(expected.last.value)["cause"]
-        block = self._blocks.get(group_of(expected.position))
+        block = self._open_blocks.get(group_of(expected.position))
         if cause not in HALTING_CAUSES or block is None or not has_all_undos(attempt, block):
             return False
         attempt.cursor.advance()
@@ -187,7 +189,7 @@ class Supervisor:
         """Return whether a mismatch at `position` is in a block whose recorded rollback can finish without its code."""
         if self._abandoned.covers(position):
             return True
-        blocks = self._abandoned.find_around(position)
+        blocks = self._abandoned.blocks_to_abandon(position)
         return bool(blocks) and blocks[-1].position not in self._rollbacks
 
     def abandon_around(self, position: str) -> bool:
@@ -198,15 +200,15 @@ class Supervisor:
         """
         if self._abandoned.covers(position):
             return True
-        blocks = self._abandoned.find_around(position)
-        if self._abandoned.has_author_elsewhere(blocks[-1]):
+        blocks = self._abandoned.blocks_to_abandon(position)
+        if self._abandoned.has_original_code_elsewhere(blocks[-1]):
             return False
         self.halt("error")
         for block in blocks:
             self._abandon(block)
         return True
 
-    def _abandon(self, block: Block) -> None:
+    def _abandon(self, block: OpenBlock) -> None:
         self._abandoned.add(block)
         self.roll_back(block, "error")
 
@@ -221,8 +223,8 @@ class Supervisor:
         self._store_phase()
         with suppress(Unwind):  # the run was stopped meanwhile
             if self._attempt.claim.state.cancel == "cancelling":
-                self._watch_cancel()
-            return self._work.resume_waiting() or self._advance_halt()
+                self._enforce_cleanup_time()
+            return self._unfinished_work.resume_waiting() or self._advance_halt()
         return True
 
     def _advance_halt(self) -> bool:
@@ -232,30 +234,32 @@ class Supervisor:
         """
         attempt = self._attempt
         # Deliver the queued outcomes first, as a replay would. The code may register further undos when it gets them.
-        if self._halted_by is None or attempt.scheduler.deliveries:
+        if self._halt_cause is None or attempt.scheduler.deliveries:
             return False
-        if not self._blocks:
+        if not self._open_blocks:
             self._end_halted()
             return True
-        blocks_to_roll_back = [block for position, block in self._blocks.items() if position not in self._rollbacks]
+        blocks_to_roll_back = [
+            block for position, block in self._open_blocks.items() if position not in self._rollbacks
+        ]
         for block in reversed(blocks_to_roll_back):
             attempt.eviction.activate()
-            if self._halted_by in HALTING_CAUSES:
-                attempt.journal.record(self.roll_back(block, self._halted_by).first_record())
+            if self._halt_cause in HALTING_CAUSES:
+                attempt.journal.record(self.roll_back(block, self._halt_cause).start_entry())
             else:
                 self._abandon(block)
         return bool(blocks_to_roll_back)
 
     def _end_halted(self) -> None:
         """End the halted attempt: as out of time, or with an error if blocks were abandoned."""
-        if self._halted_by in HALTING_CAUSES:
+        if self._halt_cause in HALTING_CAUSES:
             self._attempt.worker.end_halted(self._attempt)
         else:
-            self._attempt.worker.fail_attempt(self._attempt, self._abandoned.failure())
+            self._attempt.worker.fail_attempt(self._attempt, self._abandoned.attempt_error())
 
     # ------------------------------------------------------------- cleanup time
 
-    def _watch_cancel(self) -> None:
+    def _enforce_cleanup_time(self) -> None:
         """Enforce the cleanup time of a cancelled run, by halting code that stays in a block for too long.
 
         While a block is open, the store has no deadline for the cancel, because that would end the run without its
@@ -265,23 +269,23 @@ class Supervisor:
         if not self._has_seen_cancel:
             self._has_seen_cancel = True
             for rollback in self._rollbacks.values():
-                rollback.limit.start()
-        is_in_block = attempt.cancellation.is_delivered and self._blocks and self._halted_by is None
+                rollback.time_limit.start()
+        is_in_block = attempt.cancellation.is_delivered and self._open_blocks and self._halt_cause is None
         if not is_in_block or self._rollbacks or attempt.claim.state.open_requests:
             self._stop_cleanup_clock()
             return
         clock = attempt.worker.clock
-        since = self._cleanup_since or clock.now()
+        since = self._cleanup_started_at or clock.now()
         deadline = attempt.cancellation.clock.deadline_after(since)
         self._stop_cleanup_clock()
         if clock.now() >= deadline:
             self.halt("cut-off")
         else:
-            self._cleanup_since = since
-            self._alarm = clock.call_at(deadline, attempt.pump)
+            self._cleanup_started_at = since
+            self._cleanup_timer = clock.call_at(deadline, attempt.pump)
 
     def _stop_cleanup_clock(self) -> None:
-        self._cleanup_since = None
-        if self._alarm is not None:
-            self._alarm.cancel()
-            self._alarm = None
+        self._cleanup_started_at = None
+        if self._cleanup_timer is not None:
+            self._cleanup_timer.cancel()
+            self._cleanup_timer = None

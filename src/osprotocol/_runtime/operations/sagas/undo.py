@@ -93,7 +93,7 @@ class UndoCall(StepCall):
     async def _execute(self, begun: Recorded | None) -> None:
         """Run the undo's tries. `begun` is its unfinished record from an earlier pass, if there is one."""
         self.prepare_records(begun)
-        self.label(begun)
+        self.assign_key_and_title(begun)
         earlier = EarlierWork() if begun is None else await reuse_earlier_work(self, begun)
         if earlier.outcome is not None:
             return
@@ -109,4 +109,4 @@ class UndoCall(StepCall):
         attempt = self.attempt
         await attempt.pass_boundary(self.branch, durable=False)
         entry = self.entry("step.failed", encode(record_of_failure(self, error, 1)), attempt.worker.clock.now())
-        await attempt.journal.conclude(self.branch, entry)
+        await attempt.journal.record_outcome(self.branch, entry)

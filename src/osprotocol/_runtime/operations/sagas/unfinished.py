@@ -17,24 +17,24 @@ from osprotocol._lifecycle.positions import groups_around
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
-from osprotocol._runtime.operations.sagas.block import Block
+from osprotocol._runtime.operations.sagas.block import OpenBlock
 from osprotocol._values.json import decode
 
 
-class Work(NamedTuple):
+class RunningWork(NamedTuple):
     """A step or child run that has not ended.
 
     Attributes:
         name: the step's name; ``ctx.run`` for a child run.
         position: its position in this run. For a thread of a child run, the position of that child run.
         description: the words for it in a request's prompt.
-        child: the row key of the child run; None for a step.
+        child_key: the row key of the child run; None for a step.
     """
 
     name: str
     position: str
     description: str
-    child: int | None = None
+    child_key: int | None = None
 
 
 class UnfinishedWork:
@@ -44,36 +44,38 @@ class UnfinishedWork:
         self._attempt = attempt
         self._ignored_threads: set[str] = set()
         """The ids of the abandoned threads that no rollback waits for, because a person has answered ``skip``."""
-        self._child_by_key: dict[int, Work] = {}
-        self._children_by_group: dict[str, list[Work]] = {}
+        self._child_by_key: dict[int, RunningWork] = {}
+        self._children_by_group: dict[str, list[RunningWork]] = {}
         """A cache of the unfinished child runs, under the position of each group or block that contains them."""
-        self._child_events = -1
+        self._cached_child_event_count = -1
         """How many starts and ends of child runs the journal had when that cache was filled."""
-        self._conditions: dict[Wait, Callable[[], bool]] = {}
+        self._condition_by_wait: dict[Wait, Callable[[], bool]] = {}
         """For each suspended rollback's wait, the condition under which `resume_waiting` resolves it."""
 
     # ------------------------------------------------------------------ finding
 
-    def ignore_threads(self, block: Block) -> None:
+    def ignore_threads(self, block: OpenBlock) -> None:
         """Stop waiting for the threads that a block and its undos have abandoned so far."""
         threads = self._attempt.history.abandoned_threads.items()
-        self._ignored_threads.update(thread_id for thread_id, event in threads if _is_at(event, f"{block.position}."))
+        self._ignored_threads.update(
+            thread_id for thread_id, event in threads if _is_thread_under(event, f"{block.position}.")
+        )
 
-    def steps_at(self, prefix: str) -> Iterator[Work]:
+    def steps_under(self, prefix: str) -> Iterator[RunningWork]:
         """Yield the steps that are still executing at positions that start with `prefix`."""
         attempt = self._attempt
         if attempt.barrier.is_halted:  # code that is not halted has awaited its steps before leaving the block
-            for step in attempt.worker.running.of(attempt.claim.key):
+            for step in attempt.worker.running.of_run(attempt.claim.key):
                 if step.position.startswith(prefix):
-                    yield Work(step.name, step.position, f"step {step.name!r}")
+                    yield RunningWork(step.name, step.position, f"step {step.name!r}")
         for thread_id, event in attempt.history.abandoned_threads.items():
-            if thread_id in self._ignored_threads or not _is_at(event, prefix):
+            if thread_id in self._ignored_threads or not _is_thread_under(event, prefix):
                 continue
             fields = decode(event.value)
-            if self._is_alive(fields["worker"]):
-                yield Work(fields["step"], event.name or "", f"step {fields['step']!r}")
+            if self._is_worker_alive(fields["worker"]):
+                yield RunningWork(fields["step"], event.name or "", f"step {fields['step']!r}")
 
-    def _is_alive(self, worker_key: int) -> bool:
+    def _is_worker_alive(self, worker_key: int) -> bool:
         """Return whether a worker is alive. The threads of a dead worker have ended with its process."""
         attempt = self._attempt
         if worker_key == attempt.worker.key:
@@ -83,18 +85,18 @@ class UnfinishedWork:
             for row in attempt.journal.read(attempt.worker.store.loop_reader.rows, "living_workers")
         )
 
-    def children_in(self, block: Block) -> list[Work]:
+    def children_in(self, block: OpenBlock) -> list[RunningWork]:
         """Return the child runs that the block's body has started and that have not ended."""
         state, counts = self._attempt.claim.state, self._attempt.history.counts
         if not (state.children_moving or state.children_waiting):
             return []
         # Query the store again only after a child run has started or ended.
         child_events = counts["child.started"] + counts["child.ended"]
-        if child_events != self._child_events:
-            self._child_events = child_events
+        if child_events != self._cached_child_event_count:
+            self._cached_child_event_count = child_events
             self._attempt.journal.read(self._read_children)
         children = self._children_by_group.get(block.position, ())
-        return [child for child in children if child.position.startswith(block.body)]
+        return [child for child in children if child.position.startswith(block.body_prefix)]
 
     def _read_children(self) -> None:
         """Fill `_children_by_group` from the store."""
@@ -108,14 +110,14 @@ class UnfinishedWork:
                 # The description omits the child's id and workflow, because a person who may read this run's requests
                 # may not be allowed to see the child run.
                 position = child.position or ""
-                self._child_by_key[key] = Work("ctx.run", position, f"the child run at position {position}", key)
+                self._child_by_key[key] = RunningWork("ctx.run", position, f"the child run at position {position}", key)
             work = self._child_by_key[key]
             for group in groups_around(work.position):
                 self._children_by_group.setdefault(group, []).append(work)
 
     # ------------------------------------------------------------------ waiting
 
-    async def wait_for(self, branch: Branch, find_work: Callable[[], Work | None]) -> Work | None:
+    async def wait_for(self, branch: Branch, find_work: Callable[[], RunningWork | None]) -> RunningWork | None:
         """Wait until `find_work` returns None, or the run's cleanup time has passed.
 
         A child run that is making progress by itself gets further periods of that time.
@@ -128,22 +130,22 @@ class UnfinishedWork:
             # A step that has just ended may have abandoned a thread, which the history shows only after the commit.
             await self._attempt.pass_boundary(branch, durable=True)
             work = find_work()
-            if work is None or (is_overdue and not self._is_cleaning_up(work)):
+            if work is None or (is_overdue and not self._is_progressing_child(work)):
                 return work
             is_overdue = not await self._wait_one_period(
-                branch, lambda: find_work() is None, is_step=work.child is None
+                branch, lambda: find_work() is None, is_step=work.child_key is None
             )
 
-    def _is_cleaning_up(self, work: Work) -> bool:
+    def _is_progressing_child(self, work: RunningWork) -> bool:
         """Return whether `work` is a child run that is making progress by itself, so that the wait should continue.
 
         That applies only under the default cleanup time. The child must have no open request, and must be claimed by a
         worker or have an open saga.
         """
         attempt = self._attempt
-        if work.child is None or attempt.cancellation.clock.is_set_by_program:
+        if work.child_key is None or attempt.cancellation.clock.is_set_by_program:
             return False
-        child = attempt.journal.read(attempt.worker.store.loop_reader.load, work.child)
+        child = attempt.journal.read(attempt.worker.store.loop_reader.load, work.child_key)
         if child is None or child.is_final:
             return True  # the child has ended, and this attempt is about to be notified
         return not child.open_requests and (child.owner is not None or child.saga is not None)
@@ -156,14 +158,16 @@ class UnfinishedWork:
         attempt, wait = self._attempt, Wait()
         period_us = attempt.cancellation.clock.period_us
         ends_at = attempt.worker.clock.now() + period_us
-        attempt.outcome_queue.add_timer(ends_at, attempt.claim.state.paused_us, attempt.claim.seen + 1, branch, wait)
+        attempt.outcome_queue.add_timer(
+            ends_at, attempt.claim.state.paused_us, attempt.claim.last_seen_event + 1, branch, wait
+        )
         with ExitStack() as stack:
             # The timer is not in the journal, so a parked run would start the period again in its next pass.
             stack.enter_context(attempt.eviction.pinned())
             # A step takes real time. Count the attempt as busy, which keeps the virtual clock of a test from advancing,
             # and measure the period with the event loop's timer.
             if is_step:
-                stack.callback(attempt.scheduler.expect(is_busy=True, for_outcome=False))
+                stack.callback(attempt.scheduler.track_work(is_busy=True, for_outcome=False))
                 timer = attempt.worker.loop.call_later(period_us / US_PER_S, attempt.scheduler.resolve, wait)
                 stack.callback(timer.cancel)
             await self.wait_until(branch, has_ended, wait)
@@ -171,30 +175,30 @@ class UnfinishedWork:
 
     async def wait_until(self, branch: Branch, condition: Callable[[], bool], wait: Wait) -> None:
         """Suspend a branch until `condition` returns True, or something else resolves `wait`."""
-        with self.resolving(wait, condition):
+        with self.resolve_when(wait, condition):
             await self._attempt.scheduler.wait_on(branch, wait)
 
     @contextmanager
-    def resolving(self, wait: Wait, condition: Callable[[], bool]) -> Iterator[None]:
+    def resolve_when(self, wait: Wait, condition: Callable[[], bool]) -> Iterator[None]:
         """Inside this context manager, let `resume_waiting` resolve `wait` with None once `condition` returns True."""
-        self._conditions[wait] = condition
+        self._condition_by_wait[wait] = condition
         try:
             yield
         finally:
-            del self._conditions[wait]
+            del self._condition_by_wait[wait]
 
     def resume_waiting(self) -> bool:
         """Resume the branches whose conditions hold, and return whether there were any.
 
         The supervisor calls this whenever all branches are suspended.
         """
-        ready = [wait for wait, condition in self._conditions.items() if not wait.done() and condition()]
+        ready = [wait for wait, condition in self._condition_by_wait.items() if not wait.done() and condition()]
         for wait in ready:
             self._attempt.eviction.activate()
             self._attempt.scheduler.resolve(wait)
         return bool(ready)
 
 
-def _is_at(thread_event: Event, prefix: str) -> bool:
+def _is_thread_under(thread_event: Event, prefix: str) -> bool:
     """Return whether the position of an abandoned thread, which is the name of its event, starts with `prefix`."""
     return (thread_event.name or "").startswith(prefix)

@@ -67,7 +67,7 @@ def report_thread(attempt: Attempt, step: StepRef, try_number: int, ended: async
     writer = attempt.worker.writer
     # An attempt whose claim is over can no longer write through its own buffer.
     if claim.is_over:
-        writer.put_quietly(note_start)
+        writer.execute_nowait(note_start)
     else:
         attempt.write_buffer.transact(note_start)
-    ended.add_done_callback(lambda _: writer.put_quietly(note_end))
+    ended.add_done_callback(lambda _: writer.execute_nowait(note_end))

@@ -3,7 +3,7 @@
 A run that has exhausted its budget asks a person for more, and waits for the answer. If the person denies it, the
 budget is *final*, and further steps fail with `BudgetExceededError`. A child run also spends from the budgets of its
 ancestors. The request is then opened on the run that owns the exhausted budget, and the runs below it are paused with
-it. `start.py` calls `pass_budget`.
+it. `start.py` calls `wait_for_budget`.
 """
 
 from __future__ import annotations
@@ -16,11 +16,19 @@ from typing import Any
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
-from osprotocol._lifecycle.spending import CHILD_SPENT, REASON, SPENT, UsedUp, is_for_budget, is_limited, used_up
+from osprotocol._lifecycle.spending import (
+    CHILD_SPENT,
+    REASON,
+    SPENT,
+    ExhaustedBudget,
+    exhausted_budget_of,
+    is_for_budget,
+    is_under_budget,
+)
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.operations.lookups import find
+from osprotocol._runtime.operations.lookups import await_read
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.json import decode, encode
@@ -32,7 +40,7 @@ _UNITS = {"usd": "US dollars", "tokens": "tokens"}
 _MAX_SPENT = {"usd": limits.SPENT_USD, "tokens": limits.SPENT_TOKENS}
 
 
-async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> Exception | None:
+async def wait_for_budget(attempt: Attempt, branch: Branch, step: str) -> Exception | None:
     """Wait until the run may spend again, asking a person for more budget if necessary.
 
     The request is one gate on the run that owns the budget, so it holds all steps of that run. `step` is the name of
@@ -49,10 +57,10 @@ async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> Exception 
         return None  # a saga's undos must run, since the exhausted budget may be the reason for the rollback
     request_errors: list[Exception] = []
     # A run that is being cancelled may clean up regardless of its budget.
-    while is_limited(attempt.claim.state.policy) and attempt.claim.state.cancel == "none":
-        exhausted, parent_id = used_up(attempt.claim.state), attempt.claim.state.parent_id
+    while is_under_budget(attempt.claim.state.policy) and attempt.claim.state.cancel == "none":
+        exhausted, parent_id = exhausted_budget_of(attempt.claim.state), attempt.claim.state.parent_id
         if exhausted is None and parent_id is not None:
-            exhausted = await find(attempt, branch, partial(_nearest_exhausted, parent_id), for_outcome=False)
+            exhausted = await await_read(attempt, branch, partial(_nearest_exhausted, parent_id), for_outcome=False)
         if exhausted is not None and not exhausted.is_final:
             attempt.write_buffer.transact(
                 partial(_request_budget, attempt), partial(_on_requested, attempt, request_errors)
@@ -68,13 +76,13 @@ async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> Exception 
     return None
 
 
-def _nearest_exhausted(run_id: str | None, reader: Reader) -> UsedUp | None:
+def _nearest_exhausted(run_id: str | None, reader: Reader) -> ExhaustedBudget | None:
     """Return the nearest exhausted budget of a run or its ancestors; None if there is none.
 
     The search stops at a run that is being cancelled.
     """
     while run_id is not None and (state := reader.find(run_id)) is not None and state.cancel == "none":
-        if (exhausted := used_up(state)) is not None:
+        if (exhausted := exhausted_budget_of(state)) is not None:
             return exhausted
         run_id = state.parent_id
     return None
@@ -93,7 +101,7 @@ def _request_budget(attempt: Attempt, transaction: Transaction) -> None:
         raise FencedError(attempt.claim.id)
     # The runs from the owner of the exhausted budget down to this run.
     lineage = [state]
-    while (exhausted := used_up(state)) is None and state.parent is not None and state.cancel == "none":
+    while (exhausted := exhausted_budget_of(state)) is None and state.parent is not None and state.cancel == "none":
         state = transaction.state(state.parent)
         lineage.insert(0, state)
     if exhausted is None or exhausted.is_final or state.is_final or state.cancel != "none":
@@ -119,7 +127,7 @@ def _on_requested(attempt: Attempt, request_errors: list[Exception], operation: 
             attempt.worker.fail_attempt(attempt, operation.error)
 
 
-def _budget_request(request_key: int, exhausted: UsedUp, events: Sequence[Event]) -> c.OpenRequest:
+def _budget_request(request_key: int, exhausted: ExhaustedBudget, events: Sequence[Event]) -> c.OpenRequest:
     """Return the command that asks a person how much more a run may spend. `events` is that run's journal."""
     unit = _UNITS[exhausted.unit]
     prompt = (
@@ -129,7 +137,7 @@ def _budget_request(request_key: int, exhausted: UsedUp, events: Sequence[Event]
     payload = {
         "reason": REASON,
         "unit": exhausted.unit,
-        "proposed": exhausted.more,
+        "proposed": exhausted.proposed_increase,
         "steps": _costliest_steps(events, exhausted.unit),
     }
     json_type = "integer" if exhausted.unit == "tokens" else "number"
@@ -138,7 +146,7 @@ def _budget_request(request_key: int, exhausted: UsedUp, events: Sequence[Event]
         "title": f"More {unit}",
         "minimum": 0,
         "maximum": _MAX_SPENT[exhausted.unit],
-        "default": exhausted.more,
+        "default": exhausted.proposed_increase,
     }
     return c.OpenRequest(
         epoch=None,

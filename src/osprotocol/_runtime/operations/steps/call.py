@@ -4,8 +4,8 @@ The base class `DescribedStep` has the call's position, arguments and *digest*, 
 recognizes the call. This subclass adds what executing the call needs: its journal entries, its idempotency key, its
 checkpoints, and the arguments for each try. `UndoCall` and `PlainTaskCall` override parts of it.
 
-A call that is not replayed goes through `prepare_records`, `label`, `watch_arguments`, then `arguments_for_try` for
-each try, and finally `end_execution`.
+A call that is not replayed goes through `prepare_records`, `assign_key_and_title`, `watch_arguments`, then
+`arguments_for_try` for each try, and finally `end_execution`.
 """
 
 from __future__ import annotations
@@ -17,11 +17,16 @@ from contextlib import AbstractContextManager, nullcontext
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.calls.compare import checkpoint_owner
-from osprotocol._runtime.calls.describe import Arguments, CallArguments, DescribedStep, copied, titled
+from osprotocol._runtime.calls.describe import Arguments, CallArguments, DescribedStep, call_title, copy_arguments
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.pools.checkpoints import Checkpoints
-from osprotocol._runtime.operations.steps.single_use import Bookmarks, Originals, iterators_of, register_iterators
+from osprotocol._runtime.operations.steps.single_use import (
+    Bookmarks,
+    OriginalsSnapshot,
+    iterators_of,
+    register_iterators,
+)
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import CallDetails, with_details, with_names
 from osprotocol._values.large import LARGE_BYTES
@@ -37,19 +42,19 @@ class StepCall(DescribedStep):
         key: the idempotency key; None if that is derived from the position, as it usually is.
         title: the title that people see; None unless the step declares one.
         bookmarks: the read positions of the step's iterators; None if it has no iterators or no retries.
-        remark: why the step is not tried again, which is appended to the message of its failure; usually None.
+        no_retry_reason: why the step is not tried again, which is appended to the message of its failure; usually None.
         checkpoints: None until the step has loaded or saved a checkpoint.
         is_unstarted: the step runs at most once, and was stopped before its function was called.
     """
 
-    __slots__ = ("attempt", "bookmarks", "branch", "checkpoints", "is_unstarted", "key", "remark", "title")
+    __slots__ = ("attempt", "bookmarks", "branch", "checkpoints", "is_unstarted", "key", "no_retry_reason", "title")
 
     def __init__(self, attempt: Attempt, branch: Branch, definition: StepDefinition, arguments: Arguments) -> None:
         DescribedStep.__init__(self, attempt.caller, branch.next_position(), definition, arguments)
         self.attempt, self.branch = attempt, branch
         self.key: str | None = None
         self.title: str | None = None
-        self.remark: str | None = None
+        self.no_retry_reason: str | None = None
         self.bookmarks: Bookmarks | None = None
         self.checkpoints: Checkpoints | None = None
         self.is_unstarted = False
@@ -57,7 +62,7 @@ class StepCall(DescribedStep):
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
         """Return a journal entry for this call, with an event type such as ``step.completed`` and a JSON value."""
         # The stored digest also says how the call was made. Most calls have only the names of their arguments to add.
-        lost_race = self.branch.group is not None and self.branch.is_beaten
+        lost_race = self.branch.group is not None and self.branch.has_lost_to_result
         if self.branch.identical_calls or lost_race or self.caller.generated_values is not None:
             identical_calls = tuple(map(operator.call, self.branch.identical_calls))
             digest = with_details(
@@ -82,7 +87,7 @@ class StepCall(DescribedStep):
         """
         # An earlier attempt may have passed the same arguments in another way, such as by keyword.
         if begun is None and self.attempt.history.has_leftovers:
-            self.respell()
+            self.adopt_earlier_spelling()
         self.complete()
         # Workers of release 0.2.0 compute another digest for some calls, and must not replay a run that records the
         # newer one. A step that has already begun keeps the digest of its record.
@@ -91,7 +96,7 @@ class StepCall(DescribedStep):
         if is_new_to_old_workers and not keeps_digest:
             self.attempt.write_buffer.require_format(STABLE_REPLAY)
 
-    def label(self, recorded: Recorded | None) -> None:
+    def assign_key_and_title(self, recorded: Recorded | None) -> None:
         """Set the idempotency key, digest and title for the call's records.
 
         A step that was begun before keeps the values of `recorded`, its unfinished record, so that the services which
@@ -105,11 +110,11 @@ class StepCall(DescribedStep):
             self._warn_of_other_arguments(recorded)
         if definition.title is not None:
             recorded_title = None if recorded is None else recorded.last.title
-            self.title = recorded_title or titled(definition.title, definition.function, *self.original_arguments)
+            self.title = recorded_title or call_title(definition.title, definition.function, *self.original_arguments)
 
     def _take_key(self, recorded: Recorded | None) -> None:
         """Take over the key that this call had before, or choose a new key if another step has used this position's."""
-        key_prefix = self.attempt.claim.state.root_of_steps
+        key_prefix = self.attempt.claim.state.step_key_prefix
         key, earlier_record = self.attempt.matcher.take_key(self, recorded, key_prefix)
         if earlier_record is not None and earlier_record.digest != self.digest:
             self.digest, self.names = earlier_record.digest, earlier_record.details.names
@@ -120,7 +125,7 @@ class StepCall(DescribedStep):
             text = f"step {self.name} runs again with the key of an interrupted call, but with other arguments"
             self.attempt.claim.warn_once(f"{text}; the code is not deterministic, as when it loops over a set")
 
-    def watch_arguments(self) -> Originals | None:
+    def watch_arguments(self) -> OriginalsSnapshot | None:
         """Before the first try, register the step's iterators, and take a snapshot of the objects that it could change.
 
         Returns:
@@ -134,15 +139,15 @@ class StepCall(DescribedStep):
             register_iterators(self.attempt, self.name, self.position, identity)
             self.bookmarks = None if self.definition.options.retry is None else Bookmarks(identity)
         is_watched = identity.captured_state.watched or identity.captured_state.objects
-        return Originals(identity) if is_watched and not self.branch.has_code_beside else None
+        return OriginalsSnapshot(identity) if is_watched and not self.branch.has_concurrent_code else None
 
     def arguments_for_try(self) -> CallArguments:
         """Return the arguments for one try. If the step has retries, they are new copies, which the try may change."""
         if self.copies is None:
             return self.arguments.args, self.arguments.kwargs
-        return self.copies if self.definition.options.retry is None else copied(*self.copies)
+        return self.copies if self.definition.options.retry is None else copy_arguments(*self.copies)
 
-    def end_execution(self, originals: Originals | None) -> None:
+    def end_execution(self, originals: OriginalsSnapshot | None) -> None:
         """After the last try, stop showing the step as retrying, and warn if it has changed the workflow's objects.
 
         `originals` is what `watch_arguments` has returned.
@@ -156,7 +161,7 @@ class StepCall(DescribedStep):
     @property
     def idempotency_key(self) -> str:
         """The step's idempotency key: `key` if that is set, and otherwise the key that derives from the position."""
-        return self.key or f"{self.attempt.claim.state.root_of_steps}:{self.position}"
+        return self.key or f"{self.attempt.claim.state.step_key_prefix}:{self.position}"
 
     def begin_checkpoints(self, loaded: Mapping[str, str]) -> Checkpoints:
         """Create and return `checkpoints`, starting from the values that were loaded from the store."""
@@ -175,10 +180,10 @@ class StepCall(DescribedStep):
         """Note that the step's function will not be called after all, so that its failure does not rule out a retry."""
         self.is_unstarted = True
 
-    def rewind(self, error: Exception) -> bool:
-        """Rewind the step's iterators for another try. If that is not possible, set `remark` and return False."""
+    def rewind_iterators(self, error: Exception) -> bool:
+        """Rewind the step's iterators for another try. If that fails, set `no_retry_reason` and return False."""
         if self.bookmarks is not None and not self.definition.options.process:  # a process reads its own copy
             # The thread of a synchronous step keeps running after a timeout, and may still be reading.
             is_abandoned = isinstance(error, StepTimedOutError) and not self.definition.is_async
-            self.remark = self.bookmarks.rewind(is_still_reading=is_abandoned)
-        return self.remark is None
+            self.no_retry_reason = self.bookmarks.rewind(is_still_reading=is_abandoned)
+        return self.no_retry_reason is None

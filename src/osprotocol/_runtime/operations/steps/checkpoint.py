@@ -13,7 +13,7 @@ from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.calls.compare import is_checkpoint_of
 from osprotocol._runtime.core.pools.checkpoints import delete_stored
-from osprotocol._runtime.operations.lookups import find
+from osprotocol._runtime.operations.lookups import await_read
 from osprotocol._runtime.operations.steps.call import StepCall
 from osprotocol._runtime.replay.undone_checkpoints import reason_to_start_over
 from osprotocol._runtime.stored.markers import WHOLE_RUN, SavesCheckpoints
@@ -36,8 +36,8 @@ async def load_checkpoint(call: StepCall) -> None:
     step_key = call.idempotency_key
     # Commit first, so that the query sees every step that has run since the checkpoint and may have undone it.
     await attempt.pass_boundary(call.branch, durable=True)
-    query = partial(_read, step_key, attempt.claim.state)
-    rows, discard_reason = await find(attempt, call.branch, query, is_long=True, for_outcome=False)
+    query = partial(_read_checkpoints, step_key, attempt.claim.state)
+    rows, discard_reason = await await_read(attempt, call.branch, query, is_long=True, for_outcome=False)
     if not rows:
         return
     if not all(is_checkpoint_of(row, call) for row in rows):
@@ -52,7 +52,7 @@ async def load_checkpoint(call: StepCall) -> None:
         attempt.claim.log("warning", text, (call.name, call.position))
 
 
-def _read(step_key: str, run: RunState, reader: Reader) -> tuple[list[CheckpointRow], str | None]:
+def _read_checkpoints(step_key: str, run: RunState, reader: Reader) -> tuple[list[CheckpointRow], str | None]:
     """Return the stored checkpoints of a step, and why their work may have been undone, or None if it still stands.
 
     There are several rows only for the step of an agent, which has a checkpoint for each tool call.

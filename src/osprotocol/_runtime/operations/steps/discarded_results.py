@@ -50,7 +50,7 @@ def warnings_for_retry(kept: History) -> list[str]:
     return [_warning(name, position) for name, position in discarded if (name, position) not in steps_with_outcome]
 
 
-def warn_earlier_retry(call: StepCall) -> None:
+def warn_started_retry(call: StepCall) -> None:
     """Add the warning to a retry that had already begun when the result was discarded, as after a slow thread."""
     stopped = call.attempt.claim.state
     text = _warning(call.name, call.position)
@@ -65,7 +65,7 @@ def warn_earlier_retry(call: StepCall) -> None:
         if not has_kept_failure:
             transaction.log(LogRow(retry.key, transaction.now, "warning", text, retry.attempt))
 
-    call.attempt.worker.writer.put_quietly(write)
+    call.attempt.worker.writer.execute_nowait(write)
 
 
 def _retry_of(transaction: Transaction, stopped: RunState) -> RunState | None:

@@ -23,24 +23,24 @@ from osprotocol._foundation.platform import check_posix
 from osprotocol._introspection.finished_frames import clear_finished_frames
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.calls.describe import Arguments, had_iterators, unpacked
+from osprotocol._runtime.calls.describe import Arguments, had_iterators, unwrap_partial
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.failures import traceback_of
-from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, load, replay_outcome
+from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, load_or_stop, replay_outcome
 from osprotocol._runtime.operations.requests.uncertain_calls import warn_of_new_id
-from osprotocol._runtime.operations.requests.unread_rejections import pass_rejections
+from osprotocol._runtime.operations.requests.unread_rejections import settle_unread_rejections
 from osprotocol._runtime.operations.steps.call import StepCall
 from osprotocol._runtime.operations.steps.checkpoint import load_checkpoint
 from osprotocol._runtime.operations.steps.ending import Ending
-from osprotocol._runtime.operations.steps.failures import failure_of, record_of_failure
+from osprotocol._runtime.operations.steps.failures import exception_from_record, record_of_failure
 from osprotocol._runtime.operations.steps.limit import (
     LimitedTries,
     leave_earlier_queue,
+    missing_limit_error,
     pause_ms_of,
-    pause_without_limit,
 )
 from osprotocol._runtime.operations.steps.retries import PlannedRetry, plan_retry, wait_for_retry
 from osprotocol._runtime.operations.steps.reuse import reuse_earlier_work
@@ -67,7 +67,7 @@ async def execute_step(
     recorded = _claim_record(call)
     # The code has ignored a rejected approval, so a person may have to confirm that this step should run.
     if attempt.diagnostics.unread_rejections:
-        await pass_rejections(attempt, branch, call.description, is_new=recorded is None)
+        await settle_unread_rejections(attempt, branch, call.description, is_new=recorded is None)
 
     # Replay the step if the journal has its outcome at this position.
     if recorded is not None and recorded.completed is not None:
@@ -105,7 +105,7 @@ def _describe(
         if attempt.caller.reload_input is not None and PlainTaskCall.fits(attempt, definition):
             return PlainTaskCall(attempt, branch, definition, (args, kwargs))
         return StepCall(attempt, branch, definition, Arguments(args, kwargs))
-    inner, all_args, all_kwargs = unpacked(fn, args, kwargs)
+    inner, all_args, all_kwargs = unwrap_partial(fn, args, kwargs)
     call = StepCall(attempt, branch, step_definition(inner), Arguments(all_args, all_kwargs))
     # The first release ignored the bound values. If the journal has a call in that form, match it in that form.
     legacy_definition = first_release.partial_step(
@@ -159,22 +159,22 @@ def _result_of(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool 
         note_replayed(call.attempt, call.name, call.identify())
     if outcome.type == "step.completed":
         description = f"result of step {call.name}"
-        return load(
+        return load_or_stop(
             call.attempt, call.position, description, call.load, outcome.value or "null", call.definition.result
         )
-    raise failure_of(call, decode(outcome.value))
+    raise exception_from_record(call, decode(outcome.value))
 
 
-class _Failure(NamedTuple):
+class _FinalFailure(NamedTuple):
     """What is kept of the error with which a step fails for good.
 
     Attributes:
         info: the JSON data for the ``step.failed`` record.
-        copy: a redacted copy of the exception, for the worker's log.
+        redacted_error: a redacted copy of the exception, for the worker's log.
     """
 
     info: dict[str, Any]
-    copy: BaseException
+    redacted_error: BaseException
 
 
 async def execute_tries(call: StepCall, failures: int) -> Any:
@@ -188,11 +188,11 @@ async def execute_tries(call: StepCall, failures: int) -> Any:
     limited_tries = None
     # A step without a limit may still be in a queue, if a deploy has removed its limit.
     if call.definition.options.limit is not None or attempt.history.queued_steps:
-        limited_tries = await _limit_of(call, failures)
+        limited_tries = await _limited_tries_for(call, failures)
     slots = await _prepare(call)
     while True:
         if limited_tries is not None:
-            budget_error = await limited_tries.leaving_unless_it_begins(wait_to_begin(call, slots, limited_tries))
+            budget_error = await limited_tries.wait_or_leave_queue(wait_to_begin(call, slots, limited_tries))
         else:
             budget_error = None if begins_at_once(call, slots) else await wait_to_begin(call, slots)
         if budget_error is not None:
@@ -206,7 +206,7 @@ async def execute_tries(call: StepCall, failures: int) -> Any:
             try:
                 if not _is_step_error(error):
                     raise
-                retry_or_failure = await _judge_error(call, step_try, error, failures + 1)
+                retry_or_failure = await _handle_failed_try(call, step_try, error, failures + 1)
             finally:
                 # The traceback keeps the function's local variables alive, and they may hold locks that a retry needs.
                 clear_finished_frames(error, spared=handled_by_workflow)
@@ -219,18 +219,18 @@ async def execute_tries(call: StepCall, failures: int) -> Any:
                 await attempt.await_turn(call.branch, outcome)
             if call.checkpoints is not None:
                 call.checkpoints.delete()
-            await attempt.journal.conclude(call.branch, outcome)
+            await attempt.journal.record_outcome(call.branch, outcome)
             return result
         # This is outside the `except` block so that the error is released, and so that the exception which the workflow
         # receives has no `__context__`, as on replay.
-        if isinstance(retry_or_failure, _Failure):
-            await _fail(call, retry_or_failure.info, step_try.started_at, retry_or_failure.copy)
+        if isinstance(retry_or_failure, _FinalFailure):
+            await _fail(call, retry_or_failure.info, step_try.started_at, retry_or_failure.redacted_error)
         if retry_or_failure is not None:
             failures += 1
             await wait_for_retry(call, retry_or_failure)
 
 
-async def _limit_of(call: StepCall, failures: int) -> LimitedTries | None:
+async def _limited_tries_for(call: StepCall, failures: int) -> LimitedTries | None:
     """Return the `LimitedTries` through which the step waits for its limit; None if the step has no limit.
 
     If the limit's key function fails, record that as the failure of the step, and raise the failure.
@@ -270,9 +270,9 @@ def _is_step_error(error: BaseException) -> TypeGuard[Exception]:
     return isinstance(error, Exception) and not isinstance(error, NotAwaitedError)
 
 
-async def _judge_error(
+async def _handle_failed_try(
     call: StepCall, failed_try: Try, error: Exception, failures: int
-) -> _Failure | PlannedRetry | None:
+) -> _FinalFailure | PlannedRetry | None:
     """Act on the ending of a try that raised.
 
     Args:
@@ -303,12 +303,12 @@ async def _judge_error(
             pass  # a failure of the step itself
     is_cut_off = ending is Ending.CUT_OFF_ALONE
     if pause_ms_of(error) is not None and call.definition.options.limit is None:
-        error = pause_without_limit(call, error)
-    trace = _trace_of_try(call, error, failures)
+        error = missing_limit_error(call, error)
+    trace = _traceback_of_try(call, error, failures)
     if (retry := await plan_retry(call, error, failures, trace)) is not None:
         return retry
     info = {**record_of_failure(call, error, failures), "traceback": trace, CUT_OFF: is_cut_off}
-    return _Failure(info, redacted_copy(error))
+    return _FinalFailure(info, redacted_copy(error))
 
 
 async def _prepare(call: StepCall) -> Slots | None:
@@ -347,7 +347,7 @@ def _leave_to_next_worker(attempt: Attempt) -> None:
     raise Unwind from None
 
 
-def _trace_of_try(call: StepCall, error: Exception, failures: int) -> str | None:
+def _traceback_of_try(call: StepCall, error: Exception, failures: int) -> str | None:
     """Return the traceback of a failed try, and mark a `RetryLater` with whether the step has run out of retries."""
     if not isinstance(error, RetryLater):
         return traceback_of(error)
@@ -366,8 +366,8 @@ async def _fail(
     """Record that the step failed, and raise the error that the workflow receives."""
     outcome = call.entry("step.failed", encode(info), started_at)
     await call.attempt.await_turn(call.branch, outcome)
-    await call.attempt.journal.conclude(call.branch, outcome)
-    raise failure_of(call, info, redacted_error)
+    await call.attempt.journal.record_outcome(call.branch, outcome)
+    raise exception_from_record(call, info, redacted_error)
 
 
 async def _end_cancelled(call: StepCall, outcome: c.Entry) -> NoReturn:

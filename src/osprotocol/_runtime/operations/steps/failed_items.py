@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import Any
 
 from osprotocol._foundation import limits
-from osprotocol._runtime.calls.describe import CallArguments, excerpt, is_last_encrypted, unpacked
+from osprotocol._runtime.calls.describe import CallArguments, excerpt, is_last_encrypted, unwrap_partial
 from osprotocol._runtime.core.branches import Branch, Withdrawn
 from osprotocol._runtime.failures import failed_items_of
 from osprotocol._runtime.operations.callees import starts_runs, workflow_call
@@ -26,7 +26,7 @@ from osprotocol.errors import ChildFailedError, StepFailedError
 from osprotocol.errors._wording import child_failure
 from osprotocol.workflow import Workflow
 
-_ITEM_CHARACTERS = 60
+_MAX_ITEM_CHARACTERS = 60
 """The length after which the `repr` of an item is cut off."""
 
 
@@ -63,7 +63,7 @@ def item_repr(mapped: Callable[..., Any], item: Any, error: Exception) -> str:
     if starts_runs(mapped):
         function, args = _function_call(*workflow_call(mapped, (item,), {})[:2])
     else:
-        function, args, _ = unpacked(mapped, (item,), {})
+        function, args, _ = unwrap_partial(mapped, (item,), {})
     # Releases up to 0.5.0 recorded no items and always used the `repr`. The workflow may have passed that text on to a
     # step, so it has to stay the same on replay.
     is_old_failure = isinstance(error, StepFailedError | ChildFailedError) and not failed_items_of(error)
@@ -73,7 +73,7 @@ def item_repr(mapped: Callable[..., Any], item: Any, error: Exception) -> str:
         text = repr(item)
     except Exception as repr_error:  # noqa: BLE001 - the user's code may raise anything
         text = f"(its text cannot be had: {type(repr_error).__name__})"
-    return text if len(text) <= _ITEM_CHARACTERS else f"{text[:_ITEM_CHARACTERS]}…"
+    return text if len(text) <= _MAX_ITEM_CHARACTERS else f"{text[:_MAX_ITEM_CHARACTERS]}…"
 
 
 def outcome_with_item(outcome: str, branch: Branch, workflow: Workflow[..., Any], arguments: CallArguments) -> str:
@@ -118,7 +118,7 @@ def _indexes_of(branch: Branch) -> list[int]:
     while branch.group is not None and branch.parent is not None:
         if branch.group.indexes is not None:
             # A prefix ends with the number of the branch in its group, from 1: ``"3.2."`` is the second branch.
-            number = int(branch.own_prefix.split(".")[-2])
+            number = int(branch.base_prefix.split(".")[-2])
             indexes.insert(0, branch.group.indexes[number - 1])
         branch = branch.parent
     return indexes

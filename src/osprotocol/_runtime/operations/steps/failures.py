@@ -1,13 +1,13 @@
 """Converts between the error with which a step fails for good and the JSON record of that failure.
 
-`record_of_failure` writes the record, and `failure_of` builds the exception that the workflow receives from it. The
-first pass uses both, so the workflow gets the same exception as on replay. That is a `StepFailedError`, unless the step
-has timed out, has exceeded its budget, declares the error's class with ``raises=``, or has a codec that stores the
-error.
+`record_of_failure` writes the record, and `exception_from_record` builds the exception that the workflow receives from
+it. The first pass uses both, so the workflow gets the same exception as on replay. That is a `StepFailedError`, unless
+the step has timed out, has exceeded its budget, declares the error's class with ``raises=``, or has a codec that stores
+the error.
 
 Some keys of the record need a word: ``terminal`` rules out an automatic retry of the run, ``raises`` has the names of
 the error's class and of the declared class that it matches, ``own`` has what the step's codec returned for the error,
-and `SHARED` has the step's changes to objects that it shares with an agent.
+and `SHARED_KEY` has the step's changes to objects that it shares with an agent.
 """
 
 from __future__ import annotations
@@ -20,16 +20,16 @@ from osprotocol._foundation import debugger
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.failures import error_info, note_items
-from osprotocol._runtime.operations.matching.recorded_calls import load
+from osprotocol._runtime.operations.matching.recorded_calls import load_or_stop
 from osprotocol._runtime.operations.steps.call import StepCall
 from osprotocol._runtime.operations.steps.failed_items import item_fields, item_of_step
-from osprotocol._runtime.operations.steps.sharing_codec import SHARED, SharingCodec
+from osprotocol._runtime.operations.steps.sharing_codec import SHARED_KEY, SharingCodec
 from osprotocol._runtime.redacted_errors import FailedStep, failed_steps
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
-from osprotocol._runtime.stored.events import KEY, RUN
+from osprotocol._runtime.stored.events import FAILED_RUN_FIELD, IDEMPOTENCY_KEY_FIELD
 from osprotocol._text.excerpts import items_in
-from osprotocol._values.tagged.data import name_of, subclass_named
-from osprotocol._values.tagged.exceptions import dump_exception, load_exception, with_text
+from osprotocol._values.tagged.data import stored_class_name, subclass_named
+from osprotocol._values.tagged.exceptions import dump_exception, load_exception, subclass_with_message
 from osprotocol.errors import (
     BudgetExceededError,
     InvalidValueError,
@@ -41,7 +41,7 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol.retry import RetryLater
 
-_IDLE_MS = "idleTimeoutMs"
+_IDLE_TIMEOUT_KEY = "idleTimeoutMs"
 """The key under which the record of a failure has the idle timeout that ended the last try, in milliseconds."""
 
 
@@ -51,7 +51,7 @@ def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[s
     If a declared exception has parts that cannot be stored, the run gets a warning. In a strict workflow, the step
     fails with an `InvalidValueError` instead.
     """
-    info = _facts_of(call, error, attempts)
+    info = _basic_fields(call, error, attempts)
     if isinstance(error, Withdrawn):
         return info  # no code waits for this failure; `ctx.host` recognizes it by the name of its class
     info |= call.excerpt(attempts) | item_fields(item_of_step(call))
@@ -59,7 +59,7 @@ def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[s
     codec = None if isinstance(error, BudgetExceededError) else call.definition.options.codec
     if isinstance(codec, SharingCodec):
         with suppress(WorkflowDefinitionError):  # the attempt fails with this error anyway
-            info |= {} if (changes := codec.changes()) is None else {SHARED: changes}
+            info |= {} if (changes := codec.changes()) is None else {SHARED_KEY: changes}
     if codec is not None and (codec_data := codec.dump_error(error)) is not None:
         info["own"] = codec_data
         return info
@@ -76,24 +76,26 @@ def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[s
     return info | declared_fields
 
 
-def _facts_of(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]:
+def _basic_fields(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]:
     """Return the fields that every failure has, for people and for the decision whether to retry the run."""
     info = {**error_info(error), "attempts": attempts}
-    if call.remark is not None:
-        info["message"] = f"{info['message']} ({call.remark})"
+    if call.no_retry_reason is not None:
+        info["message"] = f"{info['message']} ({call.no_retry_reason})"
     if call.key is not None:
-        info[KEY] = call.key
+        info[IDEMPOTENCY_KEY_FIELD] = call.key
     must_not_repeat = call.definition.options.at_most_once and not call.is_unstarted
     if isinstance(error, TerminalError | BudgetExceededError) or must_not_repeat or debugger.is_quit(error):
         info["terminal"] = True
     if isinstance(error, RetryLater):
         info[RETRY_AFTER] = error.after_ms
     if isinstance(error, StepTimedOutError) and error._is_idle:
-        info[_IDLE_MS] = error.timeout_ms
+        info[_IDLE_TIMEOUT_KEY] = error.timeout_ms
     return info
 
 
-def failure_of(call: StepCall, info: dict[str, Any], redacted_error: BaseException | None = None) -> Exception:
+def exception_from_record(
+    call: StepCall, info: dict[str, Any], redacted_error: BaseException | None = None
+) -> Exception:
     """Return the exception that a failed step raises in the workflow, on the first pass and on replay alike.
 
     On replay, this also queues the changes that the step has made to shared objects.
@@ -107,25 +109,25 @@ def failure_of(call: StepCall, info: dict[str, Any], redacted_error: BaseExcepti
         Unwind: the record does not fit the current code, so the run is stopped.
     """
     failure: Exception | None = None
-    options, run_id = call.definition.options, info.get(RUN, call.attempt.claim.id)
+    options, run_id = call.definition.options, info.get(FAILED_RUN_FIELD, call.attempt.claim.id)
     # The record decides, and not the age of the run, because a new child run may have inherited an old record.
-    is_from_first_release = first_release.recorded_failure(info)
+    is_from_first_release = first_release.is_failure_record(info)
     if is_from_first_release:
         failure = first_release.declared_error(options.raises, info)
     elif "raises" in info:
         rebuild = partial(declared_error, (*options.raises, BudgetExceededError))
-        failure = load(call.attempt, call.position, f"error of step {call.name}", rebuild, info)
-    if SHARED in info and isinstance(options.codec, SharingCodec):
-        load(call.attempt, call.position, f"change by step {call.name}", options.codec.replay, info[SHARED])
+        failure = load_or_stop(call.attempt, call.position, f"error of step {call.name}", rebuild, info)
+    if SHARED_KEY in info and isinstance(options.codec, SharingCodec):
+        load_or_stop(call.attempt, call.position, f"change by step {call.name}", options.codec.replay, info[SHARED_KEY])
     if options.codec is not None and "own" in info:
         description = f"error of step {call.name}"
-        failure = load(call.attempt, call.position, description, options.codec.load_error, info["own"])
+        failure = load_or_stop(call.attempt, call.position, description, options.codec.load_error, info["own"])
     if failure is None and info.get("code") == StepTimedOutError.code:
         failure = _timeout_error(call, run_id, info)
     if failure is None:
         failure = StepFailedError(run_id, call.name, info["type"], info["message"], info["attempts"], call.position)
         if is_from_first_release:
-            first_release.restore_text(failure)
+            first_release.restore_error_text(failure)
     cause = RecordedTraceback(info["traceback"]) if info.get("traceback") else None
     if cause is not None:
         failed_steps[cause] = FailedStep(call.name, info["type"], info["message"], redacted_error)
@@ -142,8 +144,8 @@ def _timeout_error(call: StepCall, run_id: str, info: dict[str, Any]) -> StepTim
 
     In that case, the step has only passed on a `StepTimedOutError` from elsewhere.
     """
-    if _IDLE_MS in info:
-        return StepTimedOutError._idle(run_id, call.name, info[_IDLE_MS])
+    if _IDLE_TIMEOUT_KEY in info:
+        return StepTimedOutError._idle(run_id, call.name, info[_IDLE_TIMEOUT_KEY])
     timeout = call.definition.options.timeout
     return None if timeout is None else StepTimedOutError(run_id, call.name, timeout.ms)
 
@@ -158,7 +160,10 @@ def _record_of_declared(
     declared_class = next((declared_class for declared_class in declared if isinstance(error, declared_class)), None)
     if declared_class is None:
         return {}
-    return {"raises": [name_of(type(error)), name_of(declared_class)], **dump_exception(error, lost_parts)}
+    return {
+        "raises": [stored_class_name(type(error)), stored_class_name(declared_class)],
+        **dump_exception(error, lost_parts),
+    }
 
 
 def declared_error(declared: tuple[type[Exception], ...], info: dict[str, Any]) -> Exception | None:
@@ -168,7 +173,7 @@ def declared_error(declared: tuple[type[Exception], ...], info: dict[str, Any]) 
     """
     exact_class, base_class = (subclass_named(name, *declared) for name in info["raises"])
     if "fields" not in info:
-        return _of_second_release(exact_class or base_class, base_class, info)
+        return _rebuild_second_release_error(exact_class or base_class, base_class, info)
     error = None if exact_class is None else load_exception(exact_class, info)
     return (
         load_exception(base_class, {**info, "text": info["message"]})
@@ -177,7 +182,7 @@ def declared_error(declared: tuple[type[Exception], ...], info: dict[str, Any]) 
     )
 
 
-def _of_second_release(error_class: Any, base_class: Any, info: dict[str, Any]) -> Exception | None:
+def _rebuild_second_release_error(error_class: Any, base_class: Any, info: dict[str, Any]) -> Exception | None:
     """Rebuild an exception from a record of release 62416b8, exactly as that release did.
 
     The workflow may have passed the exception's text to a step, so the text must not change. If `error_class` cannot be
@@ -191,11 +196,11 @@ def _of_second_release(error_class: Any, base_class: Any, info: dict[str, Any]) 
         return (
             None
             if base_class in (None, error_class)
-            else _of_second_release(with_text(base_class, info["message"]), None, info)
+            else _rebuild_second_release_error(subclass_with_message(base_class, info["message"]), None, info)
         )
     error.__dict__.update(info.get("attributes", {}))
     try:
         str(error)
     except Exception:  # noqa: BLE001 - the user's code may raise anything
-        return _of_second_release(with_text(error_class, info["message"]), None, info)
+        return _rebuild_second_release_error(subclass_with_message(error_class, info["message"]), None, info)
     return error

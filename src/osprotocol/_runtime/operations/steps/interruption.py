@@ -16,7 +16,7 @@ from osprotocol._foundation.platform import system
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.redacted_errors import chain_of
 
-_CHECK_EVERY_S = 0.05
+_POLL_INTERVAL_S = 0.05
 
 _is_interrupted = False
 """Whether this process has received a signal to stop. Signal handlers set it before the shutdown begins."""
@@ -35,7 +35,7 @@ def is_interrupted() -> bool:
 
 def is_worker_stopping(attempt: Attempt) -> bool:
     """Return whether the worker is stopping, so that a step may have failed only for that reason."""
-    return _is_interrupted or not attempt.worker.accepts
+    return _is_interrupted or not attempt.worker.accepts_runs
 
 
 def may_come_from_sigterm(error: BaseException) -> bool:
@@ -53,7 +53,7 @@ def may_come_from_sigterm(error: BaseException) -> bool:
 
 async def wait_for_stop_notice(attempt: Attempt) -> None:
     """Wait until the worker is stopping, but no longer than `STOP_NOTICE_S`."""
-    for _ in range(round(STOP_NOTICE_S / _CHECK_EVERY_S)):
+    for _ in range(round(STOP_NOTICE_S / _POLL_INTERVAL_S)):
         if is_worker_stopping(attempt):
             return
-        await asyncio.sleep(_CHECK_EVERY_S)
+        await asyncio.sleep(_POLL_INTERVAL_S)

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event
-from osprotocol._lifecycle.step_limits import LimitedCall, StepSlot, line_of
+from osprotocol._lifecycle.step_limits import LimitedCall, StepSlot, step_queue_name
 from osprotocol._runtime.core.branches import Wait
 from osprotocol._runtime.core.outcome_queue import Moment
 from osprotocol._runtime.core.pools.slots import Slots
@@ -33,20 +33,20 @@ from osprotocol.protocol.retry import RetryLater
 if TYPE_CHECKING:
     from osprotocol._runtime.operations.steps.loaded_process import LoadedProcess
 
-_PLACES_PER_RUN = 32
+_MAX_QUEUED_PER_RUN = 32
 """How many steps of a run may be in one queue. Without a bound, each replay of a large map would ask for all."""
 
 
-class _Queued:
+class _WaitingSteps:
     """The state that all steps of one attempt share while they wait for limits.
 
     Attributes:
-        places_by_line: the tickets of each queue, by the queue's name.
+        tickets_by_queue: the tickets of each queue, by the queue's name.
         wake_by_position: for each waiting step, the function to call when the store wakes that step.
     """
 
     def __init__(self) -> None:
-        self.places_by_line: defaultdict[str, Slots] = defaultdict(partial(Slots, _PLACES_PER_RUN))
+        self.tickets_by_queue: defaultdict[str, Slots] = defaultdict(partial(Slots, _MAX_QUEUED_PER_RUN))
         self.wake_by_position: dict[str | None, Callable[[], None]] = {}
 
     def on_step_woken(self, event: Event) -> None:
@@ -58,13 +58,13 @@ class LimitedTries:
     """Takes and releases a slot of the limit for each try of one call.
 
     Attributes:
-        _wanted: the request for a slot, which names the queue and the limit's numbers.
+        _request: the request for a slot, which names the queue and the limit's numbers.
         _slot: the slot that the try holds or has asked for.
         _process: the process that is reserved for the try, for a process step under a rate limit.
         _wait: the future on which the branch waits to be woken, while it does.
         _may_be_queued: the store may have the step in its queue, perhaps from an earlier pass.
-        _has_place: the step holds a ticket.
-        _needs_place: the last `take_slot` did not ask the store, because no ticket was free.
+        _has_ticket: the step holds a ticket.
+        _needs_ticket: the last `take_slot` did not ask the store, because no ticket was free.
         _must_wait: the step has asked for a slot, and has neither received one nor been woken since.
 
     Raises:
@@ -73,35 +73,38 @@ class LimitedTries:
 
     def __init__(self, call: StepCall, limit: Limit) -> None:
         assert limit.name is not None, "the step's definition has named it"
-        queue_name, quota = line_of(limit.name, key_for(call, limit)), Quota(limit.runs, limit.starts, limit.per_ms)
+        queue_name, quota = (
+            step_queue_name(limit.name, key_for(call, limit)),
+            Quota(limit.runs, limit.starts, limit.per_ms),
+        )
         self._call, self._attempt = call, call.attempt
-        self._wanted = LimitedCall(call.position, call.name, limit.name, queue_name, quota)
-        self._queued = call.attempt.local(_Queued)
-        self._places = self._queued.places_by_line[queue_name]
+        self._request = LimitedCall(call.position, call.name, limit.name, queue_name, quota)
+        self._waiting_steps = call.attempt.local(_WaitingSteps)
+        self._tickets = self._waiting_steps.tickets_by_queue[queue_name]
         self._slot: StepSlot | None = None
         self._process: LoadedProcess | None = None
         self._wait: Wait | None = None
         self._may_be_queued = _was_queued(call)
-        self._has_place = self._needs_place = self._must_wait = False
-        call.attempt.journal.listen_for_turns(self._queued.on_step_woken)
+        self._has_ticket = self._needs_ticket = self._must_wait = False
+        call.attempt.journal.listen_for_step_wakeups(self._waiting_steps.on_step_woken)
 
     # ----------------------------------------------------------- before the try
 
-    async def leaving_unless_it_begins(self, waiting: Awaitable[Exception | None]) -> Exception | None:
+    async def wait_or_leave_queue(self, waiting: Awaitable[Exception | None]) -> Exception | None:
         """Await `waiting`, a call of `wait_to_begin`, and return its result.
 
         If the try does not begin, release everything that it holds, and leave the queue. The exception is a run that is
         being parked: its step stays in the queue, so that the store can wake the run.
         """
         begins, position = False, self._call.position
-        self._queued.wake_by_position[position] = self._wake
+        self._waiting_steps.wake_by_position[position] = self._wake
         try:
             budget_error = await waiting
             begins = budget_error is None
             return budget_error
         finally:
-            del self._queued.wake_by_position[position]
-            self._give_up_place()
+            del self._waiting_steps.wake_by_position[position]
+            self._release_ticket()
             if not begins:
                 self._release()
             if self._may_be_queued and not self._attempt.claim.is_over:
@@ -110,23 +113,23 @@ class LimitedTries:
     async def take_slot(self) -> bool:
         """Ask the store for a slot, and return whether the try may begin now. If it may not, call `wait_for_turn`."""
         attempt, branch, answer = self._attempt, self._call.branch, Wait()
-        self._has_place = self._has_place or self._places.take()
+        self._has_ticket = self._has_ticket or self._tickets.try_acquire()
         # A step that is already in the queue asks even without a ticket.
-        self._needs_place = not (self._has_place or self._may_be_queued)
-        if self._needs_place:
+        self._needs_ticket = not (self._has_ticket or self._may_be_queued)
+        if self._needs_ticket:
             return False
-        if self._wanted.quota.starts is not None and self._call.definition.options.process:
+        if self._request.quota.starts is not None and self._call.definition.options.process:
             await self._take_process()
         # Set these before asking, because the wakeup may arrive in the same commit as the answer.
         self._may_be_queued = self._must_wait = True
         self._slot = attempt.worker.step_limits.ask(
-            attempt.write_buffer, self._wanted, partial(attempt.scheduler.resolve, answer)
+            attempt.write_buffer, self._request, partial(attempt.scheduler.resolve, answer)
         )
         if not await attempt.scheduler.wait_on(branch, answer, is_busy=True):
             self._slot = None
             return False
         self._may_be_queued = self._must_wait = False
-        self._give_up_place()
+        self._release_ticket()
         # The run may have been paused or otherwise held while the answer was on its way.
         return not attempt.barrier.is_blocked(branch)
 
@@ -134,7 +137,7 @@ class LimitedTries:
         from osprotocol._runtime.operations.steps.loaded_process import LoadedProcess  # most workers never need it
 
         self._process = LoadedProcess(self._call)
-        await self._process.take()
+        await self._process.reserve()
 
     async def wait_for_turn(self, until: int | None) -> None:
         """Wait until it is worth asking for a slot again. The run may be parked meanwhile.
@@ -143,21 +146,21 @@ class LimitedTries:
         """
         attempt, branch = self._attempt, self._call.branch
         self._release()  # the try may hold a slot, if something other than the limit has kept it from beginning
-        if not (self._needs_place or self._must_wait) or branch.is_stopped:
+        if not (self._needs_ticket or self._must_wait) or branch.is_stopped:
             return
         # An agent's tool errors may be held back until this step ends. Let them check again, since it has to wait.
         if branch.group is not None:
             wake_held_errors(attempt)
         with attempt.cancellation.waiting_for_limit(branch), self._call.time_limit_stopped():
-            if self._needs_place:
-                await self._places.wait(attempt.scheduler, branch, is_busy=False)
-                self._has_place, self._needs_place = True, False
+            if self._needs_ticket:
+                await self._tickets.wait(attempt.scheduler, branch, is_busy=False)
+                self._has_ticket, self._needs_ticket = True, False
             else:
                 await self._wait_until_woken(until)
         # The step cannot use its turn now, and perhaps never will, as in code that a rollback has halted. So let other
         # steps go first.
         if attempt.barrier.is_blocked(branch):
-            self._give_up_place()
+            self._release_ticket()
             if self._may_be_queued:
                 attempt.worker.step_limits.step_aside(attempt.write_buffer, self._call.position)
 
@@ -165,9 +168,11 @@ class LimitedTries:
         attempt, branch = self._attempt, self._call.branch
         wait = self._wait = Wait()
         if until is not None:
-            attempt.outcome_queue.add_timer(until, attempt.claim.state.paused_us, attempt.claim.seen + 1, branch, wait)
+            attempt.outcome_queue.add_timer(
+                until, attempt.claim.state.paused_us, attempt.claim.last_seen_event + 1, branch, wait
+            )
         try:
-            await attempt.scheduler.outcome(branch, self._call.position, wait)
+            await attempt.scheduler.wait_for_outcome(branch, self._call.position, wait)
         finally:
             self._wait, self._must_wait = None, False
 
@@ -177,18 +182,18 @@ class LimitedTries:
         self._wait, self._must_wait = None, False
         if wait is not None:
             attempt.outcome_queue.add(
-                Moment(attempt.worker.clock.now(), attempt.claim.seen), self._call.branch, wait, None, None
+                Moment(attempt.worker.clock.now(), attempt.claim.last_seen_event), self._call.branch, wait, None, None
             )
 
-    def _give_up_place(self) -> None:
-        if self._has_place and not self._attempt.claim.is_over:
-            self._has_place = False
-            self._places.release()
+    def _release_ticket(self) -> None:
+        if self._has_ticket and not self._attempt.claim.is_over:
+            self._has_ticket = False
+            self._tickets.release()
 
     def _release(self, pause_ms: int = 0) -> None:
         """Release the try's process and slot, if it has them, and pause the limit for `pause_ms` milliseconds."""
         if self._process is not None:
-            self._process.give_back()
+            self._process.release()
         slot, self._slot = self._slot, None
         if slot is not None:
             self._attempt.worker.step_limits.release(slot, pause_ms)
@@ -222,7 +227,7 @@ def pause_ms_of(error: BaseException | None) -> int | None:
     return error.after_ms if isinstance(error, RetryLater) and error.pause_limit else None
 
 
-def pause_without_limit(call: StepCall, retry_later: Exception) -> Exception:
+def missing_limit_error(call: StepCall, retry_later: Exception) -> Exception:
     """Return the error for a step that has raised ``RetryLater(pause_limit=True)``, but has no limit."""
     advice = "@task(step_limit=Limit(...))" if call.attempt.claim.workflow._is_task else "@step(limit=Limit(...))"
     problem = f"it raised RetryLater(pause_limit=True), but has no limit to pause; write {advice}"

@@ -26,7 +26,7 @@ class LoadedProcess:
         self._call, self._processes = call, call.attempt.worker.processes
         self._loading: asyncio.Task[None] | None = None
 
-    async def take(self) -> None:
+    async def reserve(self) -> None:
         """Reserve a process, and wait until it has imported the step's function.
 
         A failure is ignored here: the try meets the same problem, and reports it.
@@ -44,11 +44,11 @@ class LoadedProcess:
         self._loading.add_done_callback(lambda _: scheduler.resolve(loaded))
         await scheduler.wait_on(call.branch, loaded, is_busy=True)
         if call.name not in session.loaded_steps:
-            self.give_back()
+            self.release()
 
-    def give_back(self) -> None:
+    def release(self) -> None:
         """Return the process to the pool, unless a try has already done so. Kill it if its import did not finish."""
-        session = self._processes.busy.get(self._call.branch)
+        session = self._processes.session_by_branch.get(self._call.branch)
         if session is None:
             return
         has_partial_import = self._loading is not None and self._call.name not in session.loaded_steps

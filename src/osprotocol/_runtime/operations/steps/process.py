@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import Any
 
 from osprotocol._foundation.platform import STOP_SIGNALS
-from osprotocol._introspection.user_code import is_users
+from osprotocol._introspection.user_code import is_user_code
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.failures import REMOTE_TRACEBACK
 from osprotocol._runtime.operations.losses import report_losses
@@ -21,7 +21,7 @@ from osprotocol._runtime.operations.steps.call import StepCall
 from osprotocol._runtime.operations.steps.interruption import wait_for_stop_notice
 from osprotocol._runtime.processes.calls import dump_call
 from osprotocol._runtime.processes.exceptions import unpack_error
-from osprotocol._runtime.processes.process import Exit
+from osprotocol._runtime.processes.process import ProcessExit
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol.errors import StepCrashedError
 
@@ -61,7 +61,7 @@ async def execute_in_process(
             raise BranchStopped
         # A process that died while it was idle in the pool is no fault of this step, which then takes another.
         if session.has_begun or not was_idle:
-            raise await _crash(call, session.process.ended.result(), session.has_begun)
+            raise await _crash_error(call, session.process.ended.result(), session.has_begun)
     kind, _, *details = event
     if kind == "raised":
         raise unpack_error(details[0])
@@ -71,7 +71,7 @@ async def execute_in_process(
     return data, codec.load(data)
 
 
-async def _crash(call: StepCall, process_exit: Exit, has_begun: bool) -> StepCrashedError:
+async def _crash_error(call: StepCall, process_exit: ProcessExit, has_begun: bool) -> StepCrashedError:
     """Return the error for a step whose process has died, with the user's frames from its crash report, if any."""
     # A negative code is the number of a signal. If the worker gets that signal too, the try will not count.
     if -process_exit.code in STOP_SIGNALS:
@@ -88,6 +88,6 @@ async def _crash(call: StepCall, process_exit: Exit, has_begun: bool) -> StepCra
         )
     reason += "" if has_begun else " before the function began"
     error = StepCrashedError(call.attempt.claim.id, call.name, reason)
-    frames = [line for line in process_exit.fault.splitlines() if is_users(line.strip().removeprefix('File "'))]
+    frames = [line for line in process_exit.fault.splitlines() if is_user_code(line.strip().removeprefix('File "'))]
     vars(error)[REMOTE_TRACEBACK] = "\n".join(line for line in frames if '"<string>"' not in line) or None
     return error

@@ -25,7 +25,7 @@ from osprotocol._runtime.hosting.parallel_calls import wake_held_errors
 from osprotocol._runtime.operations.steps.call import StepCall
 from osprotocol._runtime.operations.steps.failed_items import item_fields, item_of_step
 from osprotocol._runtime.signals import BranchStopped
-from osprotocol._runtime.stored.events import KEY
+from osprotocol._runtime.stored.events import IDEMPOTENCY_KEY_FIELD
 from osprotocol._text.excerpts import with_items
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import (
@@ -35,7 +35,7 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol.retry import Retry, RetryLater
 
-NOT_BEFORE = "__osp_delay_us__"
+MIN_DELAY_ATTRIBUTE = "__osp_delay_us__"
 """The name of an error's attribute with the minimum delay before the next try, in microseconds.
 
 Adapters set it from a provider's ``Retry-After`` header.
@@ -77,8 +77,8 @@ async def plan_retry(call: StepCall, error: Exception, failures: int, trace: str
     delay_us = await _delay_us_after(call.attempt, retry, error, failures)
     if delay_us is None:
         return None
-    if not call.rewind(error):
-        call.attempt.claim.log("warning", f"step {call.name} is {call.remark}", (call.name, call.position))
+    if not call.rewind_iterators(error):
+        call.attempt.claim.log("warning", f"step {call.name} is {call.no_retry_reason}", (call.name, call.position))
         return None
     return await _record_retry(call, retry, error, failures, delay_us)
 
@@ -98,7 +98,7 @@ async def _delay_us_after(attempt: Attempt, retry: Retry, error: Exception, fail
         return None
     # A run from the first release keeps that release's formula for the backoff.
     compute_backoff_us = first_release.step_backoff_of(attempt.claim.state)
-    min_delay_us: int = vars(error).get(NOT_BEFORE, 0)
+    min_delay_us: int = vars(error).get(MIN_DELAY_ATTRIBUTE, 0)
     return max(compute_backoff_us(retry, failures, attempt.worker.ids.fraction()), min_delay_us)
 
 
@@ -109,10 +109,10 @@ async def _record_retry(call: StepCall, retry: Retry, error: Exception, failures
     info = error_info(error) | item_fields(item_of_step(call))
     data = {"attempt": failures, "error": info, "until": until, "paused": attempt.claim.state.paused_us}
     if call.key is not None:
-        data[KEY] = call.key
-    with _retrying(call, until - delay_us, data):
+        data[IDEMPOTENCY_KEY_FIELD] = call.key
+    with _showing_failure(call, until - delay_us, data):
         attempt.journal.record(call.entry("step.retrying", encode(data | call.excerpt(failures))))
-        planned = PlannedRetry(until - delay_us, data, attempt.claim.seen + 1)
+        planned = PlannedRetry(until - delay_us, data, attempt.claim.last_seen_event + 1)
         if retry.on_retry is not None:
             await attempt.worker.call_back(attempt.claim.key, "on_retry", retry.on_retry, error, failures)
     return planned
@@ -120,14 +120,14 @@ async def _record_retry(call: StepCall, retry: Retry, error: Exception, failures
 
 async def wait_for_retry(call: StepCall, planned: PlannedRetry) -> None:
     """Wait until the next try is due."""
-    with _retrying(call, planned.failed_at, planned.data):
+    with _showing_failure(call, planned.failed_at, planned.data):
         await _delay(call, planned.data["until"], planned.data["paused"], planned.event)
 
 
 async def finish_retry_delay(call: StepCall, retrying: Event) -> None:
     """Wait for the rest of the delay that an earlier pass has recorded in the event `retrying`."""
     data = decode(retrying.value)
-    with _retrying(call, retrying.at, data):
+    with _showing_failure(call, retrying.at, data):
         await call.attempt.pass_boundary(call.branch, durable=False)
         await _delay(call, data["until"], data["paused"], retrying.number)
 
@@ -143,7 +143,7 @@ def _log_failed_try(call: StepCall, error: Exception, try_number: int, trace: st
 
 
 @contextmanager
-def _retrying(call: StepCall, failed_at: int, data: dict[str, Any]) -> Iterator[None]:
+def _showing_failure(call: StepCall, failed_at: int, data: dict[str, Any]) -> Iterator[None]:
     """Show the step's failure in the run's state during the block, and after it during the next try.
 
     If the block raises, the step has been stopped, and the failure is no longer shown. `data` is the value of the
@@ -185,4 +185,4 @@ async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None
     # An agent's tool errors may be held back until this step ends. Let them check again, since it has to wait.
     if call.branch.group is not None:
         wake_held_errors(attempt)
-    await attempt.scheduler.outcome(call.branch, call.position, wait)
+    await attempt.scheduler.wait_for_outcome(call.branch, call.position, wait)

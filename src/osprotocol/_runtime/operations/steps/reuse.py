@@ -31,7 +31,7 @@ from osprotocol._runtime.operations.steps.discarded_results import warn_before_r
 from osprotocol._runtime.operations.steps.retries import finish_retry_delay
 from osprotocol._runtime.operations.steps.start import start_entry
 from osprotocol._runtime.operations.steps.transactional import has_receipt_key
-from osprotocol._runtime.replay.finished_cleanups import cleanups_in_host, warning_about
+from osprotocol._runtime.replay.finished_cleanups import cleanup_warning, cleanups_in_host
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.events import POSTPONED
 from osprotocol.protocol.events import STEPS_RUNNING
@@ -63,17 +63,17 @@ async def reuse_earlier_work(call: StepCall, begun: Recorded | None) -> EarlierW
         earlier = await _find_elsewhere(call)
     match earlier:
         case None:
-            call.label(None)
+            call.assign_key_and_title(None)
             warn_before_repeating(call)
             if call.attempt.history.markers.discarded and call.definition.options.at_most_once:
                 return await _ask_if_undone(call)
             return _NO_WORK
         case Match() as uncertain:
-            call.label(None)
+            call.assign_key_and_title(None)
             request = uncertain_call_request(uncertain, call.position, call.name)
             return EarlierWork(await _ask_if_same_call(call, request))
         case Recorded(completed=None) as unfinished:
-            call.label(unfinished)
+            call.assign_key_and_title(unfinished)
             warn_before_repeating(call)
             return EarlierWork(await _resume(call, unfinished), unfinished.retries)
         case finished:
@@ -86,8 +86,8 @@ def _may_have_moved(attempt: Attempt) -> bool:
     That is possible if a record has lost its position in a retry, or is provisionally matched to a changed call.
     """
     history = attempt.history
-    if history.recorded or history.retry_event:  # otherwise, avoid creating the matcher
-        return history.has_leftovers or bool(attempt.matcher.provisional)
+    if history.recorded or history.retry_event_number:  # otherwise, avoid creating the matcher
+        return history.has_leftovers or bool(attempt.matcher.provisional_matches)
     return history.has_leftovers
 
 
@@ -104,7 +104,7 @@ async def _find_elsewhere(call: StepCall) -> Recorded | Match | None:
         candidate = matcher.find_reusable(call)
         if candidate is None:
             matcher.note_divergence(call.position)
-        elif candidate.match_result is not MatchResult.SAME:
+        elif candidate.verdict is not MatchResult.SAME:
             return candidate
         else:
             attempt.history.reusable.remove(candidate.recorded)
@@ -126,7 +126,7 @@ def _warn_of_hosted_cleanup(call: StepCall, failed: Recorded) -> None:
     task = call.branch.calling_task
     is_guarded = task is not None and is_before_handler(application_frames(task))
     if is_guarded and (cleanups := cleanups_in_host(call.attempt.history, failed)):
-        call.attempt.claim.warn_once(warning_about(cleanups))
+        call.attempt.claim.warn_once(cleanup_warning(cleanups))
 
 
 async def _resume(call: StepCall, unfinished: Recorded) -> Event | c.Entry | None:
@@ -189,7 +189,7 @@ async def _record_choice(call: StepCall, choice: Choice) -> Event | c.Entry | No
             return None
         case GivenResult(json):
             entry = call.result_entry(json.encode())
-            await call.attempt.journal.conclude(call.branch, entry)
+            await call.attempt.journal.record_outcome(call.branch, entry)
             return entry
         case AcceptedRecord(digest):
             accepted = call.attempt.matcher.take_accepted(call.position, call, digest)

@@ -20,18 +20,18 @@ from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.hosting.hosted import hosting, recent_snapshots
-from osprotocol._runtime.operations.matching.recorded_calls import load
+from osprotocol._runtime.operations.matching.recorded_calls import load_or_stop
 from osprotocol._runtime.shared_state import SharedState
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol.codec import StepCodec
 from osprotocol.workflow import running
 
-SHARED = "$shared"
+SHARED_KEY = "$shared"
 """The key of the changes in a step's record. A result is then wrapped as ``{"result": ..., "$shared": ...}``."""
 
 
-class _States(dict[int, SharedState]):
+class _SharedStates(dict[int, SharedState]):
     """The `SharedState` of each object that steps of this pass share with the workflow, by the object's `id`."""
 
 
@@ -44,7 +44,7 @@ class _ReplayedChanges(NamedTuple):
 
 
 class SharingCodec(StepCodec[Any]):
-    """The codec of one call of a step. The step's function must run inside `watched`, and the call inside `around`.
+    """The codec of one call of a step. The step's function must run inside `run_try`, and the call inside `run_call`.
 
     Args:
         attempt: the attempt whose code makes the call.
@@ -59,19 +59,19 @@ class SharingCodec(StepCodec[Any]):
 
     def __init__(self, attempt: Attempt, name: str, roots: Mapping[str, Any], inner: StepCodec[Any] | None) -> None:
         self._attempt, self._name, self._inner = attempt, name, inner
-        self._roots = {name: root for name, root in roots.items() if kind_of(root) != "atom"}
-        self._states: dict[str, SharedState] = {}
+        self._root_by_name = {name: root for name, root in roots.items() if kind_of(root) != "atom"}
+        self._state_by_name: dict[str, SharedState] = {}
         self._position: str | None = None
         self._changes_by_name: dict[str, Any] = {}
         self._replayed: list[_ReplayedChanges] = []
         self._delivered = asyncio.Event()
 
-    async def watched(self, body: Callable[[], Awaitable[Any]]) -> Any:
+    async def run_try(self, body: Callable[[], Awaitable[Any]]) -> Any:
         """Run one try of the step, and track its changes to the shared objects."""
         step = running.get()
         assert isinstance(step, RunningStep)
         self._position = step.position
-        for state in dict.fromkeys(self._states.values()):
+        for state in dict.fromkeys(self._state_by_name.values()):
             body = partial(state.watch, step.position, body)
         try:
             result = await body()
@@ -79,7 +79,7 @@ class SharingCodec(StepCodec[Any]):
             await self._await_turn()
             raise
         await self._await_turn()
-        for state in self._states.values():
+        for state in self._state_by_name.values():
             state.undelivered[self._delivered] = None
         return result
 
@@ -89,7 +89,7 @@ class SharingCodec(StepCodec[Any]):
         A replay delivers those outcomes first, and runs their hooks. If this record lacked the changes of those hooks,
         applying it would undo them.
         """
-        hosted, states = hosting.get(), self._states.values()
+        hosted, states = hosting.get(), self._state_by_name.values()
         is_settled = False
         while hosted is not None and any(state.is_contended for state in states):
             if earlier_deliveries := [
@@ -103,25 +103,27 @@ class SharingCodec(StepCodec[Any]):
                 await hosted.settle()
                 is_settled = True
 
-    async def around(self, call: Callable[[], Awaitable[Any]]) -> Any:
+    async def run_call(self, call: Callable[[], Awaitable[Any]]) -> Any:
         """Make the call, and return its outcome once the shared objects are as they were when the step ended."""
-        states_by_id = self._attempt.local(_States)
-        for name, root in self._roots.items():
-            self._states[name] = states_by_id[id(root)] = states_by_id.get(id(root)) or self._new_state(name, root)
-            self._states[name].enter()
+        states_by_id = self._attempt.local(_SharedStates)
+        for name, root in self._root_by_name.items():
+            self._state_by_name[name] = states_by_id[id(root)] = states_by_id.get(id(root)) or self._new_state(
+                name, root
+            )
+            self._state_by_name[name].enter()
         try:
             return await call()
         finally:
             self._delivered.set()
-            for state in self._states.values():
+            for state in self._state_by_name.values():
                 state.undelivered.pop(self._delivered, None)
             try:
                 await self._catch_up()
             finally:
-                for name, state in self._states.items():
+                for name, state in self._state_by_name.items():
                     state.leave(self._position)
                     if not state.is_needed:
-                        del states_by_id[id(self._roots[name])]
+                        del states_by_id[id(self._root_by_name[name])]
 
     def _new_state(self, name: str, root: Any) -> SharedState:
         claim, scope, fail = self._attempt.claim, self._attempt.caller.scope, self._attempt.diagnostics.record
@@ -140,8 +142,8 @@ class SharingCodec(StepCodec[Any]):
         hosted = hosting.get()
         for state, action, settles in self._replayed:
             # The changes include those of hooks that ran after the earlier steps had ended.
-            while settles and hosted is not None and action in state.waiting:
-                is_next = state.waiting[0] is action
+            while settles and hosted is not None and action in state.pending_replays:
+                is_next = state.pending_replays[0] is action
                 await hosted.settle()
                 if is_next:
                     break
@@ -153,11 +155,11 @@ class SharingCodec(StepCodec[Any]):
         Raises:
             WorkflowDefinitionError: a change cannot be stored.
         """
-        for name, state in self._states.items() if self._position is not None else ():
+        for name, state in self._state_by_name.items() if self._position is not None else ():
             if (record := state.record(self._position or "", self._name)) is not None:
                 self._changes_by_name[name] = record
                 # Release 0.2.0 ignored changes of this kind, so its workers must not execute the run.
-                if state.has_new_changes:
+                if state.needs_newer_format:
                     self._attempt.write_buffer.require_format(STABLE_REPLAY)
         return {"step": self._position, "objects": self._changes_by_name} if self._changes_by_name else None
 
@@ -170,16 +172,16 @@ class SharingCodec(StepCodec[Any]):
             LookupError: the record changes an object that the step no longer receives.
         """
         for name, changes in record["objects"].items() if self._position is None else ():
-            if name not in self._states:
+            if name not in self._state_by_name:
                 raise LookupError(f"the step changed {name}, which it no longer gets")
-            state = self._states[name]
-            state.waiting.append(action := partial(self._apply, state, record["step"], changes))
+            state = self._state_by_name[name]
+            state.pending_replays.append(action := partial(self._apply, state, record["step"], changes))
             self._replayed.append(_ReplayedChanges(state, action, settles="settles" in changes))
 
     def _apply(self, state: SharedState, position: str, changes: dict[str, Any]) -> None:
         try:
             apply = partial(state.apply, has_displaced_steps=bool(self._attempt.history.displaced))
-            load(self._attempt, position, f"change by step {self._name}", apply, changes)
+            load_or_stop(self._attempt, position, f"change by step {self._name}", apply, changes)
         except Unwind:
             if hosting.get() is None:
                 raise
@@ -191,12 +193,12 @@ class SharingCodec(StepCodec[Any]):
         data = value if self._inner is None else self._inner.dump(value)
         changes = self.changes()
         # A result that happens to look like the wrapper is wrapped too, so that `load` cannot misread it.
-        return data if changes is None and not _is_envelope(data) else {"result": data, SHARED: changes}
+        return data if changes is None and not _is_envelope(data) else {"result": data, SHARED_KEY: changes}
 
     def load(self, data: Any) -> Any:
         if _is_envelope(data):
-            if data[SHARED] is not None:
-                self.replay(data[SHARED])
+            if data[SHARED_KEY] is not None:
+                self.replay(data[SHARED_KEY])
             data = data["result"]
         return data if self._inner is None else self._inner.load(data)
 
@@ -208,4 +210,4 @@ class SharingCodec(StepCodec[Any]):
 
 
 def _is_envelope(data: Any) -> bool:
-    return isinstance(data, dict) and data.keys() == {"result", SHARED}
+    return isinstance(data, dict) and data.keys() == {"result", SHARED_KEY}

@@ -3,8 +3,8 @@
 A step gets copies of the data in its arguments, but iterators, streams, live objects and closures cannot be copied. A
 replay skips the step, so it neither advances those iterators nor changes those objects, and later code would see
 something else than on the first pass. This module has three checks for that. `register_iterators` catches a second step
-that gets the same iterator. `Bookmarks` rewinds iterators between the tries of one step. `Originals` warns of changed
-objects.
+that gets the same iterator. `Bookmarks` rewinds iterators between the tries of one step. `OriginalsSnapshot` warns of
+changed objects.
 
 An `Identity` describes what one call receives. Its *scope* is what exists outside the run, such as module-level
 variables, which a replay is not expected to restore.
@@ -24,15 +24,16 @@ from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.credentials import without_renewals
 from osprotocol._runtime.hosting.hosted import hosting
 from osprotocol._runtime.signals import Unwind
-from osprotocol._values.inspection.kinds import LIVE, base_of, is_native, kind_of
+from osprotocol._values.inspection.kinds import LIVE_KINDS, container_base_of, is_native, kind_of
 from osprotocol._values.inspection.streams import bookmark, is_single_use, sources_of
 from osprotocol._values.state.snapshots import Difference as Change
 from osprotocol._values.state.snapshots import Extent, Snapshot
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol._observers import unobserved
 
-_WATCHED_PARTS = 500
-"""How many objects and items `Originals` compares for one step. This bounds its cost; further changes go unnoticed."""
+_MAX_WATCHED_PARTS = 500
+"""How many objects and items `OriginalsSnapshot` compares for one step. This bounds its cost; further changes go
+unnoticed."""
 _ADVICE = "pass a list or bytes instead, or open it in the step"
 
 
@@ -100,15 +101,15 @@ class Bookmarks:
 
     def __init__(self, identity: Identity) -> None:
         self._identity = identity
-        self._marks = [(iterator, bookmark(iterator)) for iterator in iterators_of(identity)]
+        self._restorers = [(iterator, bookmark(iterator)) for iterator in iterators_of(identity)]
 
     def rewind(self, *, is_still_reading: bool) -> str | None:
         """Rewind the iterators for another try. Return None on success, and otherwise a text that says why not.
 
         `is_still_reading` says that the thread of the last try is still executing, which rules out any rewind.
         """
-        argument_ids = {id(iterator) for iterator in _in_arguments(self._identity)}
-        for iterator, restore in self._marks:
+        argument_ids = {id(iterator) for iterator in _iterators_in_arguments(self._identity)}
+        for iterator, restore in self._restorers:
             # An iterator from outside the run is meant to keep advancing, as a global would.
             must_rewind = id(iterator) in argument_ids or not self._identity.is_shared(iterator)
             if must_rewind and (is_still_reading or not restore()):
@@ -117,7 +118,7 @@ class Bookmarks:
         return None
 
 
-class Originals:
+class OriginalsSnapshot:
     """A snapshot of the workflow's data and objects that a step receives without a copy, taken before it executes.
 
     For example, a step that appends to a list in its closure changes the workflow's own list. The comparison is a
@@ -131,16 +132,18 @@ class Originals:
         self._before = self._snapshot()
 
     def _snapshot(self) -> Snapshot:
-        return Snapshot("", self._objects, partial(self._extent_of, {}, self._limit()), self._limit())
+        return Snapshot(
+            "", self._objects, partial(self._extent_of, {}, self._new_skip_filter()), self._new_skip_filter()
+        )
 
-    def _limit(self) -> Callable[[Any], bool]:
-        """Return a new filter that skips module-level data, and everything beyond a total of `_WATCHED_PARTS` parts."""
-        parts_left = _WATCHED_PARTS
+    def _new_skip_filter(self) -> Callable[[Any], bool]:
+        """Return a new filter that skips module-level data, and all parts beyond `_MAX_WATCHED_PARTS`."""
+        parts_left = _MAX_WATCHED_PARTS
 
         def skips(value: Any) -> bool:
             nonlocal parts_left
-            size = 1 + (base.__len__(value) if (base := base_of(type(value))) else 0)
-            if size > parts_left or (kind_of(value) not in LIVE and self._scope.name_of(value) is not None):
+            size = 1 + (base.__len__(value) if (base := container_base_of(type(value))) else 0)
+            if size > parts_left or (kind_of(value) not in LIVE_KINDS and self._scope.name_of(value) is not None):
                 return True
             parts_left -= size
             return False
@@ -166,7 +169,9 @@ class Originals:
         There is no warning if other code of the workflow may have made the change: another branch, or a task that code
         in `ctx.host` has created.
         """
-        if branch.has_code_beside or ((hosted := hosting.get()) is not None and hosted.numbering.root.born):
+        if branch.has_concurrent_code or (
+            (hosted := hosting.get()) is not None and hosted.numbering.root.created_task_ids
+        ):
             return
         # Each change is a list of the containers on the way to it, from the outermost.
         changed = [[value] for value, before in self._watched if has_changed(value, before)]
@@ -195,7 +200,7 @@ class Originals:
         )
 
 
-def _in_arguments(identity: Identity) -> list[Any]:
+def _iterators_in_arguments(identity: Identity) -> list[Any]:
     """Return the single-use iterators in a call's arguments, without those in its closure or its object."""
     content = identity.arguments.content
     return [] if content is None else [live for _, live in content.live if is_single_use(live)]
@@ -204,7 +209,10 @@ def _in_arguments(identity: Identity) -> list[Any]:
 def iterators_of(identity: Identity) -> list[Any]:
     """Return the iterators and streams that a call receives, in its arguments or otherwise, without duplicates."""
     return list(
-        {id(iterator): iterator for iterator in (*_in_arguments(identity), *identity.captured_state.iterators)}.values()
+        {
+            id(iterator): iterator
+            for iterator in (*_iterators_in_arguments(identity), *identity.captured_state.iterators)
+        }.values()
     )
 
 

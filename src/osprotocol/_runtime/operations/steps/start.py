@@ -16,17 +16,17 @@ from contextlib import ExitStack
 from functools import partial
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.holds import hold_on
-from osprotocol._lifecycle.spending import is_limited
+from osprotocol._lifecycle.holds import hold_reason_of
+from osprotocol._lifecycle.spending import is_under_budget
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.phases import PARKED
 from osprotocol._runtime.core.pools.slots import Slots
-from osprotocol._runtime.operations.steps.budgets import pass_budget
+from osprotocol._runtime.operations.steps.budgets import wait_for_budget
 from osprotocol._runtime.operations.steps.call import StepCall
 from osprotocol._runtime.operations.steps.limit import LimitedTries
 from osprotocol._runtime.signals import Unwind
-from osprotocol._runtime.stored.events import KEY
+from osprotocol._runtime.stored.events import IDEMPOTENCY_KEY_FIELD
 from osprotocol._runtime.stored.markers import FirstStep
 from osprotocol._values.json import encode
 
@@ -35,7 +35,7 @@ _FIRST_POSITION = "1"
 
 def start_entry(call: StepCall) -> c.Entry:
     """Return the ``step.started`` entry, which says that the step may have had its effect."""
-    return call.entry("step.started", None if call.key is None else encode({KEY: call.key}))
+    return call.entry("step.started", None if call.key is None else encode({IDEMPOTENCY_KEY_FIELD: call.key}))
 
 
 def withdraw_start(call: StepCall) -> None:
@@ -54,11 +54,11 @@ def begins_at_once(call: StepCall, slots: Slots | None) -> bool:
     attempt, state = call.attempt, call.attempt.claim.state
     if attempt.write_buffer.durable < attempt.write_buffer.seen:
         return False  # the usual case: the previous step is not committed yet
-    if call.definition.options.at_most_once or state.expires_at or is_limited(state.policy):
+    if call.definition.options.at_most_once or state.expires_at or is_under_budget(state.policy):
         return False
     if not attempt.may_begin(call.branch):
         return False
-    return slots is None or (not attempt.worker.threads.is_exhausted and slots.take())
+    return slots is None or (not attempt.worker.threads.is_exhausted and slots.try_acquire())
 
 
 async def wait_to_begin(call: StepCall, slots: Slots | None, limited: LimitedTries | None = None) -> Exception | None:
@@ -85,9 +85,9 @@ async def wait_to_begin(call: StepCall, slots: Slots | None, limited: LimitedTri
             if expiry_timer is not None and _may_wait(call, slots):
                 attempt.journal.mark(_FIRST_POSITION, FirstStep(), FirstStep.WAITS)
             await attempt.pass_boundary(branch, durable=True)
-            if (error := await pass_budget(attempt, branch, call.name)) is not None:
+            if (error := await wait_for_budget(attempt, branch, call.name)) is not None:
                 return error
-            if slots is not None and not (slots.take() or await _wait_for_slot(attempt, branch, slots)):
+            if slots is not None and not (slots.try_acquire() or await _wait_for_slot(attempt, branch, slots)):
                 continue
             if await _begin(call, slots, limited, may_expire=expiry_timer is not None):
                 return None
@@ -129,7 +129,7 @@ def _may_wait(call: StepCall, slots: Slots | None) -> bool:
     if call.definition.options.limit is not None:
         return True
     attempt, state = call.attempt, call.attempt.claim.state
-    shares_budget = state.parent is not None and is_limited(state.policy)
+    shares_budget = state.parent is not None and is_under_budget(state.policy)
     return attempt.barrier.is_paused or shares_budget or (slots is not None and not slots.free)
 
 
@@ -137,7 +137,7 @@ async def _wait_for_slot(attempt: Attempt, branch: Branch, slots: Slots) -> bool
     """Wait for a slot of a pool and take it. Return False, without a slot, if the step may no longer begin by then."""
     scheduler, cancellation, running = attempt.scheduler, attempt.cancellation, attempt.worker.running
     # If only other runs keep a cleanup step waiting, the wait does not count against the time for the cleanup.
-    is_alone = cancellation.is_cleaning_up and not (slots.has_waiting(scheduler) or running.of(attempt.claim.key))
+    is_alone = cancellation.is_cleaning_up and not (slots.has_waiting(scheduler) or running.of_run(attempt.claim.key))
     with cancellation.cleanup_clock_stopped(is_alone=is_alone), ExitStack() as on_failure:
         await slots.wait(scheduler, branch)
         on_failure.callback(slots.release)
@@ -146,7 +146,7 @@ async def _wait_for_slot(attempt: Attempt, branch: Branch, slots: Slots) -> bool
         # Other workers may have taken this one for dead during the wait, so confirm the claim. The run counts as busy
         # meanwhile, so that it is not parked while it holds the slot.
         if attempt.worker.liveness.is_late:
-            end_busy = scheduler.expect(is_busy=True, for_outcome=False)
+            end_busy = scheduler.track_work(is_busy=True, for_outcome=False)
             try:
                 await attempt.pass_boundary(branch, durable=True)
             finally:
@@ -199,5 +199,8 @@ def _has_not_begun(attempt: Attempt) -> bool:
 
 def _expire(attempt: Attempt) -> None:
     """Cancel a run whose first step has not begun, if its expiry has passed."""
-    if hold_on(attempt.claim.state, attempt.worker.clock.now()) == "expiry" and attempt.claim.phase not in PARKED:
+    if (
+        hold_reason_of(attempt.claim.state, attempt.worker.clock.now()) == "expiry"
+        and attempt.claim.phase not in PARKED
+    ):
         attempt.eviction.leave(c.EndCancelled(attempt.claim.epoch, "expired", "expiry"))

@@ -33,12 +33,17 @@ from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.core.spans import traced_try
-from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
+from osprotocol._runtime.django_connections import (
+    DJANGO_MODULE,
+    await_and_close_connections,
+    close,
+    closing_connections,
+)
 from osprotocol._runtime.failures import error_info
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.steps.abandoned_threads import report_thread
 from osprotocol._runtime.operations.steps.call import StepCall
-from osprotocol._runtime.operations.steps.discarded_results import warn_earlier_retry
+from osprotocol._runtime.operations.steps.discarded_results import warn_started_retry
 from osprotocol._runtime.operations.steps.ending import (
     CancelCause,
     Ending,
@@ -58,7 +63,7 @@ from osprotocol._runtime.operations.steps.timeouts import TryTimer
 from osprotocol._runtime.signals import StoppedEarly, Unwind
 from osprotocol._values.inspection.kinds import SCALARS
 from osprotocol._values.json import encode
-from osprotocol._values.serialization.codec import Stable
+from osprotocol._values.serialization.codec import StableDump
 from osprotocol.errors import OSProtocolError, StepCrashedError, StepTimedOutError
 from osprotocol.workflow import running
 
@@ -152,7 +157,7 @@ class Try:
             return
         call.attempt.write_buffer.record_late(self.failure_entry(StoppedEarly()))
         if self._is_discarded:
-            warn_earlier_retry(call)
+            warn_started_retry(call)
 
     # ----------------------------------------------------------------- executing
 
@@ -192,7 +197,7 @@ class Try:
             if timer is not None:
                 timer.start()
             if definition.is_async:
-                await_in_context = released_async if DJANGO in sys.modules else within
+                await_in_context = await_and_close_connections if DJANGO_MODULE in sys.modules else within
                 value = await await_in_context(variables, variables.run(function, *args, **kwargs))
                 # A lazy result, such as a generator, has to be consumed as part of the step.
                 if type(value) not in SCALARS:
@@ -261,7 +266,7 @@ class Try:
             text = f"step {step.name} caught its timeout and returned, so it counts as finished, even in a retry"
             attempt.claim.warn_once(f"{text}; if work is left, raise the CancelledError again")
         outcome = definition.result.dump(value, partial(report_losses, attempt))
-        if type(outcome) is Stable and attempt.claim.workflow._is_task:
+        if type(outcome) is StableDump and attempt.claim.workflow._is_task:
             attempt.keep_task_result(definition, outcome)
         return outcome
 
@@ -326,7 +331,7 @@ class Try:
         attempt = self._call.attempt
         if self._has_timeout:
             attempt.worker.threads.hurry_next()
-        call_function = self._call_with_django if DJANGO in sys.modules else self._call_function
+        call_function = self._call_with_django if DJANGO_MODULE in sys.modules else self._call_function
         future = attempt.worker.loop.run_in_executor(attempt.worker.threads, partial(call_function, step, variables))
         # A run in a limit's queue, or its child, must not free its slot while this thread is still executing.
         may_have_concurrency_limit = attempt.claim.state.line is not None or attempt.claim.state.parent is not None
@@ -337,11 +342,11 @@ class Try:
         except asyncio.CancelledError:
             self._abandon(step, future)
             raise
-        return await released_async(variables, value) if isinstance(value, Coroutine) else value
+        return await await_and_close_connections(variables, value) if isinstance(value, Coroutine) else value
 
     def _call_with_django(self, step: RunningStep, variables: contextvars.Context) -> Any:
         """Call the function in the current thread, and release Django's database connections afterward."""
-        with released():  # not as a decorator, whose frame would be in the step's traceback
+        with closing_connections():  # not as a decorator, whose frame would be in the step's traceback
             return self._call_function(step, variables, has_django=True)
 
     def _call_function(self, step: RunningStep, variables: contextvars.Context, *, has_django: bool = False) -> Any:
@@ -372,7 +377,7 @@ class Try:
             del threads.busy_since[thread_id]
             if step.is_told_to_stop:
                 threads.retire_current()
-            if not has_django and DJANGO in sys.modules:
+            if not has_django and DJANGO_MODULE in sys.modules:
                 close()  # the step itself has set Django up
 
     def _clean_up_thread(self, error: BaseException) -> None:

@@ -17,7 +17,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.steps.call import StepCall
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._values.identity.bulk_content import PlainContent
+from osprotocol._values.identity.bulk_content import ParsedJsonReader
 from osprotocol.workflow import StepDefinition
 
 
@@ -37,7 +37,7 @@ class PlainTaskCall(StepCall):
     __slots__ = ("_declared", "_has_tried", "_reload", "_variables")
 
     def __init__(self, attempt: Attempt, branch: Branch, definition: StepDefinition, arguments: CallArguments) -> None:
-        super().__init__(attempt, branch, definition, Arguments(*arguments, PlainContent()))
+        super().__init__(attempt, branch, definition, Arguments(*arguments, ParsedJsonReader()))
         self._declared = definition
         self._reload: Callable[[], CallArguments] | None = attempt.caller.reload_input
         self._variables = copy_context()
@@ -52,7 +52,7 @@ class PlainTaskCall(StepCall):
         """
         history = attempt.history
         is_new = attempt.claim.state.origin is None and not (history.has_operations or history.crashes)
-        return is_new and bool(definition.origin) and not attempt.caller.own_variables()
+        return is_new and bool(definition.origin) and not attempt.caller.variables_set_by_code()
 
     def prepare_records(self, begun: Recorded | None) -> None:
         self.describe_data()

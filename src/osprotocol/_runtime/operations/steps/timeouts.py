@@ -16,7 +16,7 @@ from osprotocol._definition.options import StepOptions
 from osprotocol._foundation import debugger
 from osprotocol._foundation.clock import US_PER_MS, Clock, Timer
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.driver import Stall
+from osprotocol._runtime.core.driver import LoopUsage
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 
 _LATE_US = 100 * US_PER_MS
@@ -27,7 +27,7 @@ class Countdown:
     """A timer on the worker's clock that can tell whether a debugger or a blocked event loop has used up its time.
 
     Attributes:
-        since: the instant from which the timer counts, in microseconds.
+        started_at: the instant from which the timer counts, in microseconds.
         due_at: the instant at which the timer fires.
     """
 
@@ -36,12 +36,12 @@ class Countdown:
         self._ms = ms
         self._timer: Timer | None = None
         self._last_debugger_stop = 0.0
-        self.since = 0
+        self.started_at = 0
         self.due_at = 0
 
     def start(self, since: int, on_due: Callable[[], None]) -> None:
         """Count from the instant `since`, and then call `on_due`, which may start the countdown again."""
-        self.since = since
+        self.started_at = since
         self.due_at = since + self._ms * US_PER_MS
         self._last_debugger_stop = debugger.last_stop()
         self._timer = self._clock.call_at(self.due_at, on_due)
@@ -71,8 +71,8 @@ class TryTimer:
         stall: measures how long each branch blocks the event loop, while the branch has an entry in `stall.blocked_s`.
     """
 
-    def __init__(self, step: RunningStep, branch: Branch, options: StepOptions, stall: Stall) -> None:
-        self._branch, self._blocked_s = branch, stall.blocked_s
+    def __init__(self, step: RunningStep, branch: Branch, options: StepOptions, stall: LoopUsage) -> None:
+        self._branch, self._blocked_s_by_branch = branch, stall.blocked_s
         self._deadlines = [
             _Deadline(step, branch, timeout.ms, stall, is_idle=is_idle)
             for timeout, is_idle in ((options.timeout, False), (options.idle_timeout, True))
@@ -81,13 +81,13 @@ class TryTimer:
 
     def start(self) -> None:
         """Start counting. Call this when the function starts."""
-        self._blocked_s[self._branch] = 0.0
+        self._blocked_s_by_branch[self._branch] = 0.0
         for deadline in self._deadlines:
             deadline.start()
 
     def cancel(self) -> None:
         """Stop counting. Call this when the try has ended."""
-        self._blocked_s.pop(self._branch, None)
+        self._blocked_s_by_branch.pop(self._branch, None)
         for deadline in self._deadlines:
             deadline.cancel()
 
@@ -95,8 +95,8 @@ class TryTimer:
 class _Deadline:
     """One timeout of a try. An idle timeout counts from the step's last checkpoint or report of progress."""
 
-    def __init__(self, step: RunningStep, branch: Branch, ms: int, stall: Stall, *, is_idle: bool) -> None:
-        self._step, self._branch, self._blocked_s = step, branch, stall.blocked_s
+    def __init__(self, step: RunningStep, branch: Branch, ms: int, stall: LoopUsage, *, is_idle: bool) -> None:
+        self._step, self._branch, self._blocked_s_by_branch = step, branch, stall.blocked_s
         self._ms, self._is_idle = ms, is_idle
         self._clock = step.run.owner.clock
         self._countdown = Countdown(self._clock, ms)
@@ -110,7 +110,7 @@ class _Deadline:
         self._countdown.cancel()
 
     def _count_from(self, since: int) -> None:
-        self._blocked_before_s = self._blocked_s[self._branch]
+        self._blocked_before_s = self._blocked_s_by_branch[self._branch]
         self._countdown.start(since, self._fire)
 
     def _fire(self) -> None:
@@ -122,7 +122,7 @@ class _Deadline:
             return
         if countdown.was_debugged():
             self.start()  # a retry would execute the step a second time, beside the one at the breakpoint
-        elif self._is_idle and step.active_at > countdown.since:
+        elif self._is_idle and step.active_at > countdown.started_at:
             self._may_extend = step.slots is None
             # The deadline moves only now, so that a report of activity does not have to wake the event loop.
             self._count_from(step.active_at)
@@ -140,6 +140,6 @@ class _Deadline:
         A step that has itself blocked the loop for more than half of its timeout is held responsible, and gets no more
         time.
         """
-        blocked_by_step_ms = (self._blocked_s[self._branch] - self._blocked_before_s) * 1_000
+        blocked_by_step_ms = (self._blocked_s_by_branch[self._branch] - self._blocked_before_s) * 1_000
         is_own_fault = blocked_by_step_ms > self._ms / 2
         return not is_own_fault and self._countdown.is_late()

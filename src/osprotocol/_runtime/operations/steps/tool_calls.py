@@ -18,25 +18,25 @@ from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.calls.describe import Arguments
 from osprotocol._runtime.core.attempt import Attempt, executing_attempt
 from osprotocol._runtime.hosting.hosted import hosting
-from osprotocol._runtime.operations.lookups import fetch_now
+from osprotocol._runtime.operations.lookups import read_large_value_now
 from osprotocol._runtime.signals import Unwind
-from osprotocol._runtime.stored.markers import ToolCall, Verdict
+from osprotocol._runtime.stored.markers import ToolCallRecord, ToolVerdict
 from osprotocol._store.transaction import Operation
 from osprotocol._values.json import decode
-from osprotocol._values.large import expanded, needs_loading
+from osprotocol._values.large import expand_placeholder, needs_loading
 from osprotocol.workflow import OwnCode, running
 
-_GONE = "the run no longer runs here"
+_RUN_GONE_MESSAGE = "the run no longer runs here"
 
 
-class _Counts(Counter[tuple[str, type, str]]):
+class _ToolCallCounts(Counter[tuple[str, type, str]]):
     """How often this pass has made each call, by position, kind of marker and digest of the call."""
 
 
 class MarkerStorage:
     """Loads and saves the fields of one tool call, from any thread. It implements the adapters' `CallStorage`."""
 
-    def __init__(self, attempt: Attempt, position: str, marker: ToolCall | Verdict) -> None:
+    def __init__(self, attempt: Attempt, position: str, marker: ToolCallRecord | ToolVerdict) -> None:
         self._attempt = attempt
         self._position = position
         self._marker = marker
@@ -49,7 +49,7 @@ class MarkerStorage:
         # A large value is stored outside the journal, which has only a placeholder.
         if needs_loading(text):
             text = self._on_loop(partial(self._fetch, text)).result()
-        fields: dict[str, Any] = decode(expanded(text))
+        fields: dict[str, Any] = decode(expand_placeholder(text))
         return fields
 
     def save(self, data: bytes, *, is_awaited: bool) -> Future[None]:
@@ -65,11 +65,11 @@ class MarkerStorage:
         self._attempt.journal.after_replay(self, save)
 
     def _fetch(self, text: str, done: Future[str]) -> None:
-        done.set_result(fetch_now(self._attempt, text))
+        done.set_result(read_large_value_now(self._attempt, text))
 
     def _write(self, data: bytes, is_awaited: bool, done: Future[None]) -> None:
         write_buffer = self._attempt.write_buffer
-        if isinstance(self._marker, ToolCall):
+        if isinstance(self._marker, ToolCallRecord):
             write_buffer.require_format(SAFE_RECOVERY)
         self._attempt.journal.mark(self._position, self._marker, write_buffer.storable(data), critical=is_awaited)
         if is_awaited:
@@ -81,7 +81,7 @@ class MarkerStorage:
         if operation.error is not None:
             claim.lose(operation.error)
         if claim.is_over:
-            done.set_exception(asyncio.CancelledError(_GONE))
+            done.set_exception(asyncio.CancelledError(_RUN_GONE_MESSAGE))
         else:
             done.set_result(None)
 
@@ -95,16 +95,18 @@ class MarkerStorage:
             try:
                 work(done)
             except Unwind:
-                done.set_exception(asyncio.CancelledError(_GONE))
+                done.set_exception(asyncio.CancelledError(_RUN_GONE_MESSAGE))
 
         if self._attempt.claim.is_over:
-            done.set_exception(asyncio.CancelledError(_GONE))
+            done.set_exception(asyncio.CancelledError(_RUN_GONE_MESSAGE))
         else:
             self._attempt.worker.on_loop(run)
         return done
 
 
-def next_storage(kind: type[ToolCall | Verdict], call: object, tool: str, arguments: Any) -> MarkerStorage | None:
+def next_storage(
+    kind: type[ToolCallRecord | ToolVerdict], call: object, tool: str, arguments: Any
+) -> MarkerStorage | None:
     """Return the storage for the next tool call that the workflow's own code makes.
 
     Equal calls are numbered in their order, so that each gets its own storage, and the same storage on replay.
@@ -122,7 +124,7 @@ def next_storage(kind: type[ToolCall | Verdict], call: object, tool: str, argume
     attempt = executing_attempt.get()
     if attempt is None or attempt.claim.is_over or not isinstance(running.get(), OwnCode):
         return None
-    if (branch := attempt.scheduler.branch_here()) is not None:
+    if (branch := attempt.scheduler.current_branch()) is not None:
         position = f"{branch.prefix}1"
     elif (hosted := hosting.get()) is not None:
         position = hosted.numbering.position
@@ -130,6 +132,6 @@ def next_storage(kind: type[ToolCall | Verdict], call: object, tool: str, argume
     else:
         return None
     digest = Arguments((call, tool, arguments), {}).digest
-    counts = attempt.local(_Counts)
+    counts = attempt.local(_ToolCallCounts)
     counts[position, kind, digest] += 1
     return MarkerStorage(attempt, position, kind(digest, counts[position, kind, digest]))

@@ -34,25 +34,25 @@ def has_receipt_key(call: StepCall) -> bool:
     The keys of a fork have another prefix, so a fork ignores its source's receipts and writes the rows again.
     """
     key = call.key or ""
-    return key.startswith(f"{call.attempt.claim.state.root_of_steps}:") and RECEIPT_MARK in key
+    return key.startswith(f"{call.attempt.claim.state.step_key_prefix}:") and RECEIPT_MARK in key
 
 
 def add_receipt(call: StepCall) -> None:
     """Wrap a call's function so that it runs in the transaction, and make the receipt's key its idempotency key."""
     key, definition, source = call.key, call.definition, call.definition.options.transaction
     if key is None or not has_receipt_key(call):
-        key = f"{call.attempt.claim.state.root_of_steps}:{call.position}{RECEIPT_MARK}{random_uuid()[-12:]}"
+        key = f"{call.attempt.claim.state.step_key_prefix}:{call.position}{RECEIPT_MARK}{random_uuid()[-12:]}"
     assert source is not None
     receipt = Receipt(key, call.name, definition.result.load, functools.partial(_dump, call.attempt, definition))
     # A string is the alias of a Django database. Anything else creates SQLAlchemy sessions.
     if isinstance(source, str):
         from osprotocol._runtime.receipts import with_django
 
-        transact = functools.partial(with_django.call, source, receipt)
+        transact = functools.partial(with_django.call_in_transaction, source, receipt)
     else:
         from osprotocol._runtime.receipts import with_sqlalchemy
 
-        run = with_sqlalchemy.call_async if definition.is_async else with_sqlalchemy.call
+        run = with_sqlalchemy.call_in_transaction_async if definition.is_async else with_sqlalchemy.call_in_transaction
         transact = functools.partial(run, source, receipt)
 
     @functools.wraps(definition.function)

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 from osprotocol._foundation.invisible import mark_invisible
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._text.status import receipt
-from osprotocol._values.attachments import attachments_in, described
+from osprotocol._values.attachments import attachments_in, with_documents_described
 from osprotocol._values.json import decode, encode
 from osprotocol._values.redaction import redact
 from osprotocol.protocol.request import Request
@@ -138,7 +138,9 @@ def data_of(request: Request) -> str | None:
     """
     if request.kind != "approval" or request.damaged or request.original is not None or attachments_in(request.payload):
         return None
-    text = "" if request.payload is None else mark_invisible("\n".join(_lines(described(request.payload))))
+    text = (
+        "" if request.payload is None else mark_invisible("\n".join(_lines(with_documents_described(request.payload))))
+    )
     has_secret = redact(request.payload, fully=True, schema=request._redaction_schema) != request.payload
     is_cut = str(prompt_of(request)) != mark_invisible(request.prompt)
     if has_secret or is_cut or len(text) > DATA_CHARACTERS or text.count("\n") >= DATA_LINES:

@@ -9,7 +9,7 @@ from fastapi.responses import HTMLResponse, Response
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.extras import has_extra
-from osprotocol._store.callback_urls import SECRET
+from osprotocol._store.callback_urls import SECRET_SETTING
 from osprotocol.errors import InvalidOptionError, NotPermittedError, OSProtocolError
 from osprotocol.server.auth.authenticator import acting_as, authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal, allow
@@ -30,7 +30,7 @@ _SYSTEMS = ("iPhone", "iPad", "Android", "Windows", "Mac", "Linux")
 
 async def device_values(here: ScopedState) -> dict[str, Any]:
     """What the template `_devices.html` shows."""
-    secret = await here.services.settings.get(SECRET)
+    secret = await here.services.settings.get(SECRET_SETTING)
     if not CAN_PUSH or secret is None or not here.who.may(Permission.ANSWER):
         return {"devices": None, "push_key": ""}
     from osprotocol.server.outbound.push import public_key
@@ -92,7 +92,7 @@ async def _try(request: Request, here: ScopedState) -> list[tuple[str, str]]:
     from osprotocol.server.outbound.push import push
 
     secret, now, tried = (
-        await here.services.settings.get(SECRET) or "",
+        await here.services.settings.get(SECRET_SETTING) or "",
         authenticator_of(request).clock.now(),
         list[tuple[str, str]](),
     )

@@ -9,7 +9,7 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol._foundation.ids import Ids
-from osprotocol._lifecycle.schedules import LABEL
+from osprotocol._lifecycle.schedules import SCHEDULE_LABEL
 from osprotocol._lifecycle.ticks import zone_for_display
 from osprotocol.engine import Filter
 from osprotocol.errors import OSProtocolError, RunError, ScheduleNotFoundError, UsageError
@@ -85,7 +85,7 @@ async def _row(here: ScopedState, name: str) -> ScheduleRow:
 
 async def _show(request: Request, here: ScopedState, name: str, problem: OSProtocolError | None = None) -> HTMLResponse:
     row = await _row(here, name)
-    runs = await here.engine.list_runs(Filter(labels={LABEL: name}), _RECENT, None)
+    runs = await here.engine.list_runs(Filter(labels={SCHEDULE_LABEL: name}), _RECENT, None)
     zone = zone_for_display(row.info.zone)
     return await render(
         request,

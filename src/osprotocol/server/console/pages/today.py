@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
-from osprotocol._engine.views.period_medians import runs_in
+from osprotocol._engine.views.period_medians import count_runs_in
 from osprotocol._text.status import error_line
 from osprotocol.engine import Filter
 from osprotocol.errors._wording import cause_in
@@ -82,7 +82,7 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         incidents=incidents,
         queues=queues,
         period=period.words,
-        ended=runs_in(histogram),
+        ended=count_runs_in(histogram),
         failed=failed,
         same_cause=failures.items[0].runs if failures.items else 0,
         open_requests=len(asked),

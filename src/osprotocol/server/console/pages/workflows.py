@@ -13,7 +13,7 @@ from fastapi import Request as HttpRequest
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol._definition.parameters import named_by_shape
-from osprotocol._engine.views.period_medians import Median, runs_in
+from osprotocol._engine.views.period_medians import Median, count_runs_in
 from osprotocol._foundation.ids import Ids
 from osprotocol._values.parsing import parse
 from osprotocol.engine import Filter
@@ -104,7 +104,7 @@ def _line(name: str, info: WorkflowInfo | None, counts: WorkflowStatistics | Non
     if found is None:
         return Line(name, info, counts)
     failed = sum(one.failed for one in found.columns)
-    ended = runs_in(found)
+    ended = count_runs_in(found)
     days = chart(columns_of(found, lambda *_: ""), _DAYS_PX) if ended else None
     return Line(name, info, counts, days, ended, failed)
 

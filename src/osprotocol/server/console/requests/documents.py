@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from osprotocol._values.attachments import Attachment, attachment_of, link_of, replaced
+from osprotocol._values.attachments import Attachment, attachment_of, link_of, replace_documents
 from osprotocol._values.json import encode
 from osprotocol._values.redaction import MASK
 from osprotocol.documents import parse_url
@@ -44,7 +44,7 @@ def with_documents(value: Any, request_id: str, *, can_open: bool, code: str = "
         document.file = file = attachment_of(part)
         if file is not None:
             document.href = f"/requests/{quote(request_id, safe='')}/files/{file.sha256}{query}" if can_open else None
-            document.text, document.detail = file.name, file.size_in_words
+            document.text, document.detail = file.name, file.display_size
             return document
         if (link := link_of(part)) is None:
             return None
@@ -53,4 +53,4 @@ def with_documents(value: Any, request_id: str, *, can_open: bool, code: str = "
         document.detail = f"{url.host}" if url.scheme == "https" else f"{url.host}, not encrypted"
         return document
 
-    return replaced(value, to_document)
+    return replace_documents(value, to_document)

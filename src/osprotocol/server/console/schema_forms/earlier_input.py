@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from osprotocol._definition.parameters import named_by_shape
-from osprotocol._lifecycle.schedules import LABEL, TICK
+from osprotocol._lifecycle.schedules import SCHEDULE_LABEL, TICK_LABEL
 from osprotocol._values.redaction import MASK
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.events import WorkflowInfo
@@ -15,7 +15,7 @@ from osprotocol.server.console.schema_forms.prefill import HIDDEN, has_hidden
 from osprotocol.server.console.schema_forms.shapes import ABSENT
 from osprotocol.server.state import ScopedState
 
-_SCHEDULE_LABELS = (LABEL, TICK)
+_SCHEDULE_LABELS = (SCHEDULE_LABEL, TICK_LABEL)
 
 
 @dataclass(frozen=True, slots=True)

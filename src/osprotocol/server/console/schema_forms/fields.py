@@ -8,7 +8,7 @@ from typing import Any
 
 from osprotocol._foundation.invisible import mark_invisible
 from osprotocol._text.numbers import Mark
-from osprotocol._values.attachments import describe
+from osprotocol._values.attachments import describe_document
 from osprotocol.server.console.schema_forms.entries import ROOT, Entries, child, first_of, inputs_for, rows_of
 from osprotocol.server.console.schema_forms.prefill import HIDDEN, MAX_ROWS, fitted, within_limit
 from osprotocol.server.console.schema_forms.shapes import ABSENT, Shape, shape_of
@@ -74,7 +74,7 @@ class Field:
     @property
     def file(self) -> str:
         """The name, type and size of the file that it holds; empty if there is none."""
-        return describe(self.initial_value) or ""
+        return describe_document(self.initial_value) or ""
 
     @property
     def keeps_secret(self) -> bool:

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import NamedTuple
 from urllib.parse import urlencode
 
-from osprotocol._lifecycle.schedules import TICK
+from osprotocol._lifecycle.schedules import TICK_LABEL
 from osprotocol._text.format import count
 from osprotocol._text.status import (
     NEEDS_DEVELOPER,
@@ -75,7 +75,7 @@ def row_labels_of(run: RunSnapshot, filters: Sequence[tuple[str, str]]) -> list[
     A label by which the list is filtered comes last, because all rows have it. The time of a schedule's tick is left
     out, because no other run has it.
     """
-    shown = [label for label in labels_of(run, filters) if label.name != TICK]
+    shown = [label for label in labels_of(run, filters) if label.name != TICK_LABEL]
     return sorted(shown, key=lambda label: ("label", f"{label.name}={label.value}") in filters)
 
 

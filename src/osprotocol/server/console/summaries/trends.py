@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple, TypeVar
 
-from osprotocol._engine.views.durations import OUTCOMES, History, count_of, median_ms, median_ms_of
+from osprotocol._engine.views.durations import OUTCOMES, DurationHistory, median_ms, weighted_count, weighted_median_ms
 from osprotocol._text.format import duration
 from osprotocol.server.console.summaries.chart import Chart, Column, chart
 
@@ -50,7 +50,7 @@ class Trends(NamedTuple):
     steps: list[Timing]
 
 
-def trends_of(history: History, now: datetime, url_for: Callable[[str, datetime, datetime], str]) -> Trends:
+def trends_of(history: DurationHistory, now: datetime, url_for: Callable[[str, datetime, datetime], str]) -> Trends:
     """Return the trends. `url_for` returns the URL of the runs that ended with a status between two instants."""
 
     def column(ago: int, status: str, value: int, label: str = "") -> Column:
@@ -70,10 +70,10 @@ def trends_of(history: History, now: datetime, url_for: Callable[[str, datetime,
     by_hour = {ago: [one for one in history.runs if one.hours_ago == ago] for ago in (*_DAY_BEFORE, *_DAY)}
     outcomes = []
     for status in OUTCOMES:
-        day, before = ([count_of(by_hour[ago], status) for ago in period] for period in (_DAY, _DAY_BEFORE))
+        day, before = ([weighted_count(by_hour[ago], status) for ago in period] for period in (_DAY, _DAY_BEFORE))
         columns = [column(ago, status, runs) for ago, runs in zip(_DAY, day, strict=True)]
         outcomes.append((status, sum(day), sum(before), chart(columns)))
     completed = {ago: [one for one in runs if one.status == "completed"] for ago, runs in by_hour.items()}
     steps = [timing(name, found, median_ms, list(by_hour), _SPARK_PX) for name, found in history.steps.items()]
     steps.sort(key=lambda one: (-one.lost_ms, -(one.day or 0)))
-    return Trends(outcomes, timing("", completed, median_ms_of, _DAY, 72), steps)
+    return Trends(outcomes, timing("", completed, weighted_median_ms, _DAY, 72), steps)

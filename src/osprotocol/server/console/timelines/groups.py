@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from osprotocol._lifecycle.positions import host_of, parts
+from osprotocol._lifecycle.positions import host_of, numbers_of
 from osprotocol._text.excerpts import item_text
 from osprotocol._text.outlines import count_activities
 from osprotocol.server.console.timelines.timeline import Bar
@@ -123,7 +123,7 @@ def _items(bars: Sequence[Bar]) -> dict[Bar, str]:
     # The branches of a host are hashes, and a saga that a later attempt repeats gets another branch.
     if any(bar.position is None or host_of(bar.position) or bar.is_superseded or bar.is_undo for bar in bars):
         return {}
-    branches = [parts(bar.position or "")[1::2] for bar in bars]
+    branches = [numbers_of(bar.position or "")[1::2] for bar in bars]
     levels = [level for level in zip(*branches, strict=False) if len(set(level)) > 1]
     if len(levels) != 1:
         return {}

@@ -12,7 +12,7 @@ from osprotocol._foundation import limits
 from osprotocol._lifecycle.positions import group_of, groups_around
 from osprotocol._lifecycle.saga_records import ROLLED_BACK, STARTED
 from osprotocol._lifecycle.step_limits import STEP_QUEUED, STEP_WOKEN
-from osprotocol._lifecycle.undos import Undos
+from osprotocol._lifecycle.undos import UndoTracker
 from osprotocol._runtime.stored.markers import announces_checkpoints
 from osprotocol._text.excerpts import items_in
 from osprotocol._text.outlines import STATUS_BY_ACTIVITY, UNFINISHED, Outline
@@ -222,7 +222,7 @@ class Timeline:
         self._reusable_bars: dict[str, Bar] = {}
         self._bar_by_request_id: dict[str, Bar] = {}
         self._rows: list[Bar] | None = None
-        self._undos = Undos()
+        self._undos = UndoTracker()
         self._bars_by_block: dict[str, list[Bar]] = {}
 
     def feed(self, events: Iterable[Event | EventHead]) -> None:
