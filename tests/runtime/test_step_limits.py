@@ -7,7 +7,7 @@ from pydantic import SecretStr
 
 from osprotocol import Limit, RetryLater, step, task, workflow
 from osprotocol._client.engine_access import engine_of
-from osprotocol._engine.runs import step_queues
+from osprotocol._engine.runs import step_admission
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol.errors import InvalidOptionError, RunFailedError, StoreError
 from tests.conformance.scenarios import EmbeddedHarness
@@ -235,14 +235,14 @@ async def test_starts_are_deleted_once_they_no_longer_count():
 
 
 async def test_a_slot_is_freed_although_the_first_commit_of_that_fails(monkeypatch):
-    release, failures = step_queues.release, [StoreError("runs.db", "the disk is full")]
+    release, failures = step_admission.release, [StoreError("runs.db", "the disk is full")]
 
     def fail_once(transaction, **arguments):
         if failures:
             raise failures.pop()
         release(transaction, **arguments)
 
-    monkeypatch.setattr(step_queues, "release", fail_once)
+    monkeypatch.setattr(step_admission, "release", fail_once)
     async with EmbeddedHarness() as h:
         latch = Latch()
         runs = await start_each(h, caller_of(h, holding(h, latch, Limit(1))), "a", "b")
@@ -253,9 +253,9 @@ async def test_a_slot_is_freed_although_the_first_commit_of_that_fails(monkeypat
 
 async def test_a_repeated_commit_gives_a_try_its_slot_only_once(monkeypatch):
     """PostgreSQL repeats a commit whose acknowledgement is lost, unless it has an event by which to recognize it."""
-    ask = step_queues.try_acquire
+    ask = step_admission.try_acquire
     monkeypatch.setattr(
-        step_queues, "try_acquire", lambda transaction, slot: ask(transaction, slot) and ask(transaction, slot)
+        step_admission, "try_acquire", lambda transaction, slot: ask(transaction, slot) and ask(transaction, slot)
     )
     async with EmbeddedHarness() as h:
         run = await h.start(caller_of(h, step(limit=Limit(1, starts=1, per=60))(h.note)), "a")

@@ -7,8 +7,8 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.counters import StoreCounters
 from osprotocol._store.owned_runs import OwnedRuns
-from osprotocol._store.pending_work import WorkHints
 from osprotocol._store.transaction import Change
+from osprotocol._store.work_hints import WorkHints
 from osprotocol._store.worker_status import WorkerStatusCheck
 from tests.store.stores import commit, open_store, recording, starting
 

@@ -10,7 +10,13 @@ from typing import Any, TypeVar
 from osprotocol._blocking.routes import current_route
 from osprotocol._client.current import connected, default_address
 from osprotocol._client.engine_access import engine_of
-from osprotocol._engine.views.bridge import ExecutingRun, WorkerRecord, count_waiting, read_executing, read_workers
+from osprotocol._engine.views.celery_monitoring import (
+    ExecutingRun,
+    WorkerRecord,
+    count_waiting,
+    read_executing,
+    read_workers,
+)
 from osprotocol._foundation.platform import check_posix
 from osprotocol._foundation.urls import is_server
 from osprotocol._store.interface import Reader

@@ -24,7 +24,7 @@ from osprotocol._engine.messenger import Messenger
 from osprotocol._engine.pausing import set_paused
 from osprotocol._engine.pruning import Prune
 from osprotocol._engine.run_commands import commit_command
-from osprotocol._engine.runs import creations, overflow, retention, retry_fork, schedules, step_queues
+from osprotocol._engine.runs import creations, overflow, retention, retry_fork, schedules, step_admission
 from osprotocol._engine.runs.request_files import read_file
 from osprotocol._engine.runs.spans import RunSpans
 from osprotocol._engine.runs.start import accept, accept_in_caller_transaction, accept_many
@@ -226,7 +226,7 @@ class EmbeddedEngine:
     def _before_commit(self, admit: Callable[[Transaction], None], transaction: Transaction) -> None:
         """Add the engine's own writes to a transaction. `admit` admits queued runs, and in a worker claims them."""
         if transaction.step_queues is not None or transaction.may_affect_step_waits:
-            step_queues.fill_all(transaction)  # first, so that this commit can claim the runs that it wakes
+            step_admission.fill_all(transaction)  # first, so that this commit can claim the runs that it wakes
         admit(transaction)
         messages.log_unread(transaction)
         if API in sys.modules:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from osprotocol._engine.runs import interrupts
+from osprotocol._engine.runs import answer_checks
 from osprotocol._engine.runs.request_files import writes_files
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import RunState
@@ -56,16 +56,16 @@ async def commit_command(
         has_successor = run.successor is not None
         if not run.id.startswith(run_id):
             raise RunNotFoundError(run_id)  # the run was deleted, and its key was reused
-        interrupts.check_no_approval_below(transaction, run, command)
+        answer_checks.check_no_approval_below(transaction, run, command)
         try:
             decision = transaction.apply(key, keyed_command, request_id, actor)
         except (RequestNotFoundError, InvalidTransitionError):
             if isinstance(command, c.Vote | c.Respond | c.Delegate) and request_id is None:
-                interrupts.raise_if_decided(transaction, key, command)
+                answer_checks.raise_if_decided(transaction, key, command)
             raise
         if decision.error is not None:
             rejections.append(decision.error)
-        interrupts.log_answer(transaction, command, decision)
+        answer_checks.log_answer(transaction, command, decision)
         return decision.state, decision.reply
 
     is_synced = isinstance(command, _SYNCED_COMMANDS)

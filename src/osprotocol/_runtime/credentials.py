@@ -15,7 +15,7 @@ from collections.abc import Callable
 from typing import Any
 
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
-from osprotocol._values.state.readings import public_attributes
+from osprotocol._values.state.shallow_copies import public_attributes
 from osprotocol._values.state.snapshots import Difference
 
 _CREDENTIAL_NAME = re.compile(

@@ -56,9 +56,9 @@ from osprotocol._store.counters import StoreCounters
 from osprotocol._store.fork_guard import ForkGuard
 from osprotocol._store.interface import ChangeFilter, CommitBatch, merge_changes
 from osprotocol._store.owned_runs import OwnedRuns
-from osprotocol._store.pending_work import WorkHints
 from osprotocol._store.rows import event_of_row
 from osprotocol._store.transaction import Change, Operation, Transaction
+from osprotocol._store.work_hints import WorkHints
 from osprotocol._store.worker_status import WorkerStatusCheck
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import encode

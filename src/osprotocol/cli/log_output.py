@@ -12,7 +12,7 @@ import typer
 
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.root_handler import RootHandler, is_printed
-from osprotocol._runtime.own_logging import propagation_chain
+from osprotocol._runtime.application_logging import propagation_chain
 from osprotocol._terminal import text as terminal_text
 from osprotocol._values.redaction import redact_text
 from osprotocol.cli.output import clean, say

@@ -2,7 +2,7 @@
 
 from osprotocol import task
 from osprotocol._client.engine_access import engine_of
-from osprotocol._engine.runs import step_queues
+from osprotocol._engine.runs import step_admission
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.step_limits import LimitedCall, StepSlot, step_queue_name
 
@@ -41,7 +41,7 @@ class Backlog:
 
     def _serve_batch(self, transaction):
         """End the executing tries, and let those begin that were woken."""
-        queue = step_queues._open(transaction, LINE)
+        queue = step_admission._open(transaction, LINE)
         for slot in self._slots:
             queue.free_slot(slot.key)
         self._slots = []
@@ -62,7 +62,7 @@ class Backlog:
 
         def pick(transaction):
             before = self._pages(transaction)
-            queue = step_queues._open(transaction, LINE)
+            queue = step_admission._open(transaction, LINE)
             assert len(queue._first_waiting(2)) == 2
             return self._pages(transaction) - before
 

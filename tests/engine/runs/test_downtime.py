@@ -1,7 +1,7 @@
 """The periods between the lifetimes of workers."""
 
 from osprotocol._engine.runs.downtime import WorkerLifetime, downtimes_of
-from osprotocol._runtime.versions import Peer
+from osprotocol._runtime.peers import Peer
 
 NOW = 100
 

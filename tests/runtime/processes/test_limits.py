@@ -7,7 +7,7 @@ import pytest
 
 from osprotocol import Context, Limit, testing, workflow
 from osprotocol._client.engine_access import engine_of
-from osprotocol._engine.runs import step_queues
+from osprotocol._engine.runs import step_admission
 from osprotocol.errors import RunFailedError
 from osprotocol.testing.clock import START
 from tests.processes.waiting import until
@@ -72,9 +72,9 @@ async def imports(ctx: Context) -> float:
 
 
 async def test_a_try_asks_for_its_rate_once_its_process_has_imported_it(monkeypatch):
-    ask, asked_at = step_queues.try_acquire, []
+    ask, asked_at = step_admission.try_acquire, []
     monkeypatch.setattr(
-        step_queues, "try_acquire", lambda *args, **kwargs: asked_at.append(time.time()) or ask(*args, **kwargs)
+        step_admission, "try_acquire", lambda *args, **kwargs: asked_at.append(time.time()) or ask(*args, **kwargs)
     )
     async with testing.connect():
         assert await (await imports.start()).result < asked_at[0]

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.active_clock import Period
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.versions import Peer, RunLoader
+from osprotocol._runtime.peers import Peer, RunLoader
 
 
 class WorkerLifetime(NamedTuple):

@@ -17,8 +17,8 @@ from typing import Any
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._runtime.peers import definitions_elsewhere, imported_definitions_in
 from osprotocol._runtime.replay.reader import read_journal
-from osprotocol._runtime.versions import definitions_elsewhere, imported_definitions_in
 from osprotocol._store import messages
 from osprotocol._store.queries import scalar
 from osprotocol._store.rows import LogRow

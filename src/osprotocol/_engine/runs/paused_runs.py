@@ -11,7 +11,7 @@ from __future__ import annotations
 from functools import partial
 
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.versions import declared_queues
+from osprotocol._runtime.peers import declared_queues
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction

@@ -8,8 +8,8 @@ So that one run with many tries cannot starve the others, *tenants* (see `tenant
 the number of a round, its *turn*, which is one more than that of its tenant's last waiting try. The lowest turn goes
 first.
 
-`step_queues.py` opens the queues and stores them. The locks and the table of recent starts are shared with the limits
-of runs in `admission.py`. Tables and queries call a queue's name ``line``.
+`step_admission.py` opens the queues and stores them. The locks and the table of recent starts are shared with the
+limits of runs in `admission.py`. Tables and queries call a queue's name ``line``.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from osprotocol._lifecycle.step_limits import (
     reason_to_wait,
     step_queue_name,
 )
-from osprotocol._runtime.versions import Peer, imported_definitions_in
+from osprotocol._runtime.peers import Peer, imported_definitions_in
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import digest

@@ -10,7 +10,7 @@ from __future__ import annotations
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.versions import Peer, declared_queues, definitions_in, imported_definitions_in, queues_in
+from osprotocol._runtime.peers import Peer, declared_queues, definitions_in, imported_definitions_in, queues_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.pauses import PausedRun, Pauses
 from osprotocol._store.queries import scalar

@@ -29,7 +29,7 @@ from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.snapshot import retrying_of
 from osprotocol._lifecycle.state import RequestState
-from osprotocol._runtime.versions import Peer, definitions_in, imported_definitions_in
+from osprotocol._runtime.peers import Peer, definitions_in, imported_definitions_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.reader import Need
 from osprotocol._values.json import decode_or

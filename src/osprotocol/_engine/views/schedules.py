@@ -14,7 +14,7 @@ from typing import cast
 from osprotocol._engine.views.outlines import outlines_of
 from osprotocol._foundation.clock import US_PER_S, to_datetime
 from osprotocol._lifecycle.schedules import DECLARED, Schedule
-from osprotocol._runtime.versions import Peer, codes_in
+from osprotocol._runtime.peers import Peer, codes_in
 from osprotocol._store.reader import Reader
 from osprotocol._tracing.error_log import describe
 from osprotocol._values.json import decode

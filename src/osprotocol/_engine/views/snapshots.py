@@ -22,7 +22,7 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.holds import hold_reason_of
 from osprotocol._lifecycle.snapshot import damaged_request, damaged_run, request_of, snapshot_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
-from osprotocol._runtime.versions import Peer, starved_runs_in
+from osprotocol._runtime.peers import Peer, starved_runs_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import ReaderPool

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import to_datetime
-from osprotocol._runtime.versions import Definition, definitions_in, imported_definitions_in
+from osprotocol._runtime.peers import Definition, definitions_in, imported_definitions_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.worker_capacity import WorkerCapacity
 

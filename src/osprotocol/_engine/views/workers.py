@@ -1,6 +1,6 @@
 """Converts workers to their wire form, diagnoses their problems, and finds out whether a run has a worker.
 
-Everything here comes from the rows in which workers advertise their workflows and queues; see `_runtime/versions.py`. A
+Everything here comes from the rows in which workers advertise their workflows and queues; see `_runtime/peers.py`. A
 worker *serves* a queue if it takes runs from it. An *abandoned thread* still executes a step that was given up, for
 example after a timeout.
 """
@@ -16,7 +16,7 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_S, to_datetime
 from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.versions import Peer, definitions_in, imported_definitions_in, queues_in, silent_since
+from osprotocol._runtime.peers import Peer, definitions_in, imported_definitions_in, queues_in, silent_since
 from osprotocol._store.interface import Reader
 from osprotocol.protocol.events import WorkerInfo
 

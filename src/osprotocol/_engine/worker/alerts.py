@@ -20,9 +20,9 @@ from osprotocol._foundation.clock import US_PER_S, to_iso
 from osprotocol._lifecycle.completion import cleanup_problem
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import Event, RequestState, RunState
+from osprotocol._runtime.peers import Peer, codes_in
 from osprotocol._runtime.redacted_errors import cause_of
 from osprotocol._runtime.stored.events import NEAR_LIMIT
-from osprotocol._runtime.versions import Peer, codes_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol._store.quorum import ApproverProblem, Roster

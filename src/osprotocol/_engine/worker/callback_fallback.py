@@ -19,7 +19,7 @@ from osprotocol._foundation.clock import loop_s
 from osprotocol._foundation.tasks import start_task
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.attempt import Host
-from osprotocol._runtime.versions import Peer
+from osprotocol._runtime.peers import Peer
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 

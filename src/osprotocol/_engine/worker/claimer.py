@@ -40,8 +40,8 @@ from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.holds import Hold, hold_reason_of
 from osprotocol._lifecycle.state import Decision, Event, RunState
 from osprotocol._runtime.core.attempt import Attempt, Host
+from osprotocol._runtime.peers import Peer, RunLoader, definitions_elsewhere, imported_definitions_in, is_selected
 from osprotocol._runtime.replay.reader import read_journal
-from osprotocol._runtime.versions import Peer, RunLoader, definitions_elsewhere, imported_definitions_in, is_selected
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import ALL_ROWS

@@ -16,7 +16,7 @@ from functools import partial
 from osprotocol._engine.runs import schedules
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle.schedules import DECLARED, Schedule
-from osprotocol._runtime.versions import Definition, imported_definitions_in
+from osprotocol._runtime.peers import Definition, imported_definitions_in
 from osprotocol._store.transaction import Transaction
 from osprotocol.engine import NewSchedule
 from osprotocol.protocol.run import no_options

@@ -17,7 +17,7 @@ from collections.abc import Callable, Collection, Iterable
 from math import inf
 
 from osprotocol._foundation.clock import loop_s
-from osprotocol._runtime.versions import Peer, definitions_in, imported_definitions_in, queues_in
+from osprotocol._runtime.peers import Peer, definitions_in, imported_definitions_in, queues_in
 from osprotocol.workflow import known_workflows
 
 _PAUSE_S = 0.25

@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._foundation.packages import package_of
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime import own_logging
+from osprotocol._runtime import application_logging
 from osprotocol._runtime.core.attempt import Host, executing_attempt
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.core.repetition import is_repeating
@@ -96,13 +96,13 @@ def _capture(logger: logging.Logger, record: logging.LogRecord) -> bool:
     The handlers' filters may mask secrets in the record, so they have to run before it is stored. If there are any such
     filters, this function calls the handlers itself.
     """
-    loggers = own_logging.propagation_chain(logger)
+    loggers = application_logging.propagation_chain(logger)
     handlers = [
         handler for reached_logger in loggers for handler in reached_logger.handlers if record.levelno >= handler.level
     ]
     # The record exists only for the run's log, because the root logger's level disables it. So the root's handlers may
     # filter it, but must not emit it.
-    if is_handled := own_logging.is_only_for_runs(logger, record.levelno):
+    if is_handled := application_logging.is_only_for_runs(logger, record.levelno):
         for handler in handlers:
             (handler.filter if handler in logging.root.handlers else handler.handle)(record)
     elif is_handled := any(handler.filters for handler in handlers):
@@ -148,9 +148,9 @@ def install(worker: Host, level: int) -> Callable[[], None]:
     """Capture standard logging from `level` up into the logs of a worker's runs. Return a function that stops it."""
 
     def apply() -> None:
-        own_logging.lowest_level = min(_level_by_worker.values(), default=sys.maxsize)
+        application_logging.lowest_level = min(_level_by_worker.values(), default=sys.maxsize)
         _update_wrapper("filter", _wrap_filter)
-        _update_wrapper("isEnabledFor", own_logging.wrap_is_enabled_for, _current_run)
+        _update_wrapper("isEnabledFor", application_logging.wrap_is_enabled_for, _current_run)
 
     def remove() -> None:
         with _lock:

@@ -19,7 +19,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from osprotocol._engine.runs import step_queues, waiting_rollbacks
+from osprotocol._engine.runs import step_admission, waiting_rollbacks
 from osprotocol._engine.worker.declared_schedules import DeclaredSchedules
 from osprotocol._engine.worker.deployed_limits import DeployedLimits
 from osprotocol._engine.worker.leftover_parts import LeftoverParts
@@ -36,7 +36,7 @@ from osprotocol._engine.workflow_cache import WorkflowCache
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.versions import Definition, Peer, imported_definitions_in
+from osprotocol._runtime.peers import Definition, Peer, imported_definitions_in
 from osprotocol._store import expired_parts, restore
 from osprotocol._store.interface import Store
 from osprotocol._store.queries import scalar
@@ -475,6 +475,6 @@ def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int
 
     transaction.preload(owned_keys)
     transaction.for_each(release, owned_keys)
-    step_queues.free_slots_of(transaction, key)
+    step_admission.free_slots_of(transaction, key)
     waiting_rollbacks.wake_after_loss_of(transaction, key)
     return len(owned_keys)

@@ -19,7 +19,7 @@ from osprotocol._lifecycle.active_clock import counted_downtime_us, is_timed
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.attempt import Host
-from osprotocol._runtime.versions import declared_queues
+from osprotocol._runtime.peers import declared_queues
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Change, FunctionOperation, Operation, Transaction

@@ -15,7 +15,7 @@ import contextlib
 import logging
 import sys
 
-from osprotocol._engine.worker.programs import StepSubprocesses
+from osprotocol._engine.worker.subprocesses import StepSubprocesses
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import loop_s
 from osprotocol._foundation.exit import process_exit

@@ -1,8 +1,8 @@
 """Acquires and releases the slots that a worker's steps need under their ``limit=``.
 
 All workers share a step's limit through the database. A try holds a *slot* while it executes, and otherwise waits in
-the limit's *queue*; the rules are in `_engine/runs/step_queues.py`. A slot belongs to the worker and not to the run's
-claim, because a thread can outlast its run. It ends when the try releases it or the worker is reaped. This module
+the limit's *queue*; the rules are in `_engine/runs/step_admission.py`. A slot belongs to the worker and not to the
+run's claim, because a thread can outlast its run. It ends when the try releases it or the worker is reaped. This module
 remembers the worker's slots, so that it can store them again if the database loses them.
 """
 
@@ -17,7 +17,7 @@ from typing import Any
 
 from osprotocol._definition.known_steps import options_of_steps
 from osprotocol._definition.options import StepOptions
-from osprotocol._engine.runs import step_queues
+from osprotocol._engine.runs import step_admission
 from osprotocol._foundation.clock import US_PER_S, Clock
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.step_limits import DeclaredLimit, LimitedCall, StepSlot
@@ -67,7 +67,7 @@ class StepLimits:
                 self.is_held_by_slot[slot] = True
             on_answer(operation.result)
 
-        write_buffer.transact_unseen(partial(step_queues.try_acquire, slot=slot), answered)
+        write_buffer.transact_unseen(partial(step_admission.try_acquire, slot=slot), answered)
         self.is_held_by_slot[slot] = False
         if call.quota.starts is not None:
             self._trim_starts()
@@ -87,13 +87,13 @@ class StepLimits:
         if is_held is not None:
             # A pure operation shares its reads with others, but may overtake earlier operations. So the release is pure
             # only if the request for the slot has been committed.
-            self._commit(partial(step_queues.release, slot=slot, pause_ms=pause_ms), is_pure=is_held)
+            self._commit(partial(step_admission.release, slot=slot, pause_ms=pause_ms), is_pure=is_held)
 
     def step_aside(self, write_buffer: WriteBuffer, position: str) -> None:
         """Pass the capacity that is reserved for a woken step on to the next, because the step cannot use it now."""
         write_buffer.transact_unseen(
             partial(
-                step_queues.release_reservation,
+                step_admission.release_reservation,
                 run=write_buffer.claim.key,
                 epoch=write_buffer.claim.epoch,
                 position=position,
@@ -108,7 +108,7 @@ class StepLimits:
         """
         run, epoch = write_buffer.claim.key, write_buffer.claim.epoch
         write_buffer.transact_unseen(
-            partial(step_queues.leave, run=run, epoch=epoch, position=position, has_lost_limit=has_lost_limit)
+            partial(step_admission.leave, run=run, epoch=epoch, position=position, has_lost_limit=has_lost_limit)
         )
 
     def resync_slots(self, worker_key: int | None) -> None:
@@ -122,8 +122,8 @@ class StepLimits:
         held_slots = [slot for slot, is_held in self.is_held_by_slot.items() if is_held]
 
         def restate(transaction: Transaction) -> None:
-            step_queues.free_slots_of(transaction, worker_key, but=kept_keys)
-            step_queues.rewrite_slots(transaction, worker_key, held_slots)
+            step_admission.free_slots_of(transaction, worker_key, but=kept_keys)
+            step_admission.rewrite_slots(transaction, worker_key, held_slots)
 
         # A retry starts from the beginning, because other slots may be held by then.
         self._commit(restate, retry=partial(self.resync_slots, worker_key))
@@ -134,7 +134,7 @@ class StepLimits:
         A deploy may have changed or removed the limit, which a try finds out only by requesting its slot again. The
         queues are handled in batches, beginning after the name `after`.
         """
-        probe = partial(step_queues.wake_if_limit_changed, declared=_declarations(), after=after)
+        probe = partial(step_admission.wake_if_limit_changed, declared=_declarations(), after=after)
         self._commit(
             probe, on_result=lambda last_queue: None if last_queue is None else self.recheck_queues(last_queue)
         )

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from osprotocol._engine.runs import cleanups, retention, schedules, step_queues
+from osprotocol._engine.runs import cleanups, retention, schedules, step_admission
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import US_PER_S, Timer
 from osprotocol._lifecycle import commands as c
@@ -140,7 +140,7 @@ class DueTimers:
         owned_keys = self._run_timers(transaction, due.keys)
         upcoming = [due.timer_at, due.expires_at, *self._further_timers(transaction)]
         if due.step_limit_at is not None:
-            upcoming.append(step_queues.open_due(transaction, due.step_limit_at))
+            upcoming.append(step_admission.open_due(transaction, due.step_limit_at))
         tick_at = schedules.start_due(transaction, self._worker.starts, self._writer.errors, self._take_schedule)
 
         upcoming += [tick_at, *self._retry_at_by_item.values()]

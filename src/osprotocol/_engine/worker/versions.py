@@ -1,7 +1,7 @@
 """Publishes which code a worker has, and resumes the runs that were waiting for new code.
 
 During a deploy, old and new code share one database. Each worker lists its workflows in its row, so that a run that
-does not match the code here can be left to another worker; `_runtime/versions.py` reads those rows. A workflow's *code*
+does not match the code here can be left to another worker; `_runtime/peers.py` reads those rows. A workflow's *code*
 is its declared version, or else a digest of its source.
 
 If one code cannot continue a run, every other code tries it once. The live workers try before the run is *stopped* with
@@ -21,7 +21,7 @@ from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import tried_codes
 from osprotocol._runtime.calls.compare import INPUT_KEY
-from osprotocol._runtime.versions import STARVED, Definition, is_selected
+from osprotocol._runtime.peers import STARVED, Definition, is_selected
 from osprotocol._store.pauses import CONFIRMED_PAUSES_KEY
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._values.json import decode, encode

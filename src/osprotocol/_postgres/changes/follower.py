@@ -30,10 +30,10 @@ from osprotocol._postgres.reads.watermark import Horizon, Watermark
 from osprotocol._store.counters import StoreCounters
 from osprotocol._store.interface import ChangeFilter
 from osprotocol._store.owned_runs import OwnedRuns
-from osprotocol._store.pending_work import WorkHints
 from osprotocol._store.reader import Need
 from osprotocol._store.rows import event_of_row
 from osprotocol._store.transaction import Change
+from osprotocol._store.work_hints import WorkHints
 from osprotocol._store.worker_status import WorkerStatusCheck
 
 _MAX_SEEN_RUNS: Final = 100_000

@@ -17,7 +17,7 @@ from osprotocol._postgres.clock import ServerClock
 from osprotocol._postgres.connections.arrays import bigint_array
 from osprotocol._postgres.connections.connection import Connection
 from osprotocol._postgres.connections.replication import Replication
-from osprotocol._runtime.versions import silent_since
+from osprotocol._runtime.peers import silent_since
 
 HEARTBEAT_INTERVAL_S: Final = 1.5
 """The interval between two heartbeats."""

@@ -16,9 +16,9 @@ from osprotocol._runtime.calls.compare import INPUT_KEY, Difference
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.eviction import Eviction
 from osprotocol._runtime.core.write_buffer import WriteBuffer
+from osprotocol._runtime.peers import definitions_elsewhere
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.stored.events import MISMATCHED
-from osprotocol._runtime.versions import definitions_elsewhere
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.json import encode

@@ -29,9 +29,9 @@ from osprotocol._runtime.calls.describe import Arguments
 from osprotocol._runtime.compat.old_journals import counts_generated_values
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
+from osprotocol._runtime.hosting.hosted_history import HostedHistory
 from osprotocol._runtime.hosting.identical_calls import CallLabels, MixedUpError
 from osprotocol._runtime.hosting.lineage import Lineage, lineage
-from osprotocol._runtime.hosting.stored import HostedHistory
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import IdenticalCall
 from osprotocol._runtime.stored.markers import AdapterPath

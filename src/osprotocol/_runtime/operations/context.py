@@ -53,7 +53,6 @@ from osprotocol._runtime.operations.fan_out.combinators import (
 )
 from osprotocol._runtime.operations.fan_out.set_order import journal_order
 from osprotocol._runtime.operations.frozen_now import FrozenNowCheck
-from osprotocol._runtime.operations.lookups import await_large_value
 from osprotocol._runtime.operations.matching.patches import Patch
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, take_reusable
 from osprotocol._runtime.operations.requests.approvals import ask_approval
@@ -61,6 +60,7 @@ from osprotocol._runtime.operations.requests.inputs import ask_input, ask_messag
 from osprotocol._runtime.operations.requests.uncertain_calls import warn_of_new_id
 from osprotocol._runtime.operations.run_input import load_input
 from osprotocol._runtime.operations.steps.execute import execute_step
+from osprotocol._runtime.operations.store_reads import await_large_value
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.markers import WHOLE_RUN, CountedGeneratedValues
 from osprotocol._saga import Saga

@@ -32,9 +32,9 @@ from osprotocol._runtime.processes.calls import ProcessCall, load_call
 from osprotocol._runtime.processes.django_setup import set_up_django
 from osprotocol._runtime.processes.exceptions import pack_error
 from osprotocol._runtime.processes.imports import MAIN_GUARD_ADVICE
+from osprotocol._runtime.processes.interrupter import StepInterrupter
 from osprotocol._runtime.processes.messages import CallRequest, Environment, MessageReader
 from osprotocol._runtime.processes.reporting import EventSender, LogForwarder, ProcessStep
-from osprotocol._runtime.processes.soft_limit import StepInterrupter
 from osprotocol._runtime.step_hooks import HookStack
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.serialization.roundtrip import Loss

@@ -131,7 +131,7 @@ class StepProcess:
     def interrupt(self, error: BaseException) -> None:
         """Raise an exception in the function that the process is executing."""
         with suppress(OSError):  # it has just ended
-            # The exception must be sent first, because the signal handler in `soft_limit.py` reads it without waiting.
+            # The exception must be sent first, because the signal handler in `interrupter.py` reads it without waiting.
             self._requests.send(frame(error))
             self._popen.send_signal(signal.SIGUSR1)
 

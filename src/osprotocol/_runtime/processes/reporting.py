@@ -20,7 +20,7 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.packages import application_packages
 from osprotocol._foundation.root_handler import RootHandler, watch_logging
-from osprotocol._runtime import own_logging
+from osprotocol._runtime import application_logging
 from osprotocol._runtime.checkpoint_checks import (
     check_may_use_checkpoint,
     check_no_open_transaction,
@@ -251,7 +251,7 @@ class LogForwarder(RootHandler):
         self._levels = _LogLevels({}, 0)
         watch_logging()
         logging.getLogger().addHandler(self)
-        logging.Logger.isEnabledFor = own_logging.wrap_is_enabled_for(logging.Logger.isEnabledFor, running.get)  # type: ignore[method-assign]
+        logging.Logger.isEnabledFor = application_logging.wrap_is_enabled_for(logging.Logger.isEnabledFor, running.get)  # type: ignore[method-assign]
 
     def explain_ignored_basic_config(self) -> None:
         """Explain that `logging.basicConfig` has no effect, but only if a step has called it."""
@@ -286,7 +286,7 @@ class LogForwarder(RootHandler):
 
         The levels are set only if the worker has changed them since the last call, or with `force`.
         """
-        own_logging.lowest_level, packages = environment.own_logging
+        application_logging.lowest_level, packages = environment.own_logging
         application_packages.update(packages)
         if environment.logs_warnings:
             logging.captureWarnings(True)

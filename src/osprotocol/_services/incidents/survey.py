@@ -15,7 +15,7 @@ from osprotocol._engine.views.workers import worker_info
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._runtime.versions import Peer, starved_runs_in
+from osprotocol._runtime.peers import Peer, starved_runs_in
 from osprotocol._services.incidents.silences import SILENT_US, Silence, read_silences
 from osprotocol._services.notifications.outbox import Pace, pace_by_address
 from osprotocol._services.notifications.recipients import CHANNELS_SETTING, Recipients

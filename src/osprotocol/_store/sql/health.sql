@@ -90,7 +90,7 @@ SELECT min(id), workflow, count(*), min(opened_at) FROM (
   FROM requests q WHERE status = 'open' AND kind IN ('approval', 'input')
 ) AS asked GROUP BY workflow, kind, approvers, required, threshold, rules, responses, at_sign ORDER BY 3 DESC, 4 LIMIT ?;
 
--- What the Celery bridge answers to monitors: see views/bridge.py.
+-- What the Celery bridge answers to monitors: see views/celery_monitoring.py.
 -- name: celery_of_workers
 SELECT id, celery, stopped_at FROM workers WHERE status = 'alive';
 

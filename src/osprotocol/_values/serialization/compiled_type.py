@@ -55,8 +55,8 @@ from osprotocol._values.serialization.core_schemas import (
     validate_iterable,
     wrap_node,
 )
+from osprotocol._values.serialization.declared_classes import CLASS_TAG, DeclaredClasses, with_tags
 from osprotocol._values.serialization.json_schema import json_schema
-from osprotocol._values.serialization.members import CLASS_TAG, DeclaredClasses, with_tags
 from osprotocol._values.serialization.provenance import ORDER_LABEL, Provenance, layout_of
 from osprotocol._values.serialization.pydantic_v1 import is_v1_model, reject_v1_value, v1_class_of, v1_problem
 from osprotocol.documents import Document

@@ -20,7 +20,7 @@ from pydantic_core import from_json, to_json
 
 from osprotocol._values.inspection.kinds import parts_of
 from osprotocol._values.serialization.codec import Codec
-from osprotocol._values.serialization.members import DeclaredClasses, RecordField
+from osprotocol._values.serialization.declared_classes import DeclaredClasses, RecordField
 from osprotocol._values.serialization.provenance import Provenance, provenance_of, short_class_name
 from osprotocol._values.type_metadata import metadata_for, without_metadata
 from osprotocol.errors import OSProtocolError

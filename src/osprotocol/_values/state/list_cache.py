@@ -11,7 +11,7 @@ from collections.abc import Callable
 from operator import is_
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from osprotocol._values.state.readings import ChangeDetector, change_detector_for
+from osprotocol._values.state.shallow_copies import ChangeDetector, change_detector_for
 
 Convert: TypeAlias = Callable[[list[Any]], list[Any]]
 """A function that returns one result for each item of a list, such as its copy or its serialized form."""

@@ -26,7 +26,7 @@ from zlib import crc32
 
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import attributes_of, container_base_of, kind_of, library_of, set_attribute
-from osprotocol._values.state.readings import items_of
+from osprotocol._values.state.shallow_copies import items_of
 from osprotocol._values.state.snapshots import ABSENT, Difference, Node, Snapshot
 from osprotocol._values.tagged.data import TYPE_KEY, UnstorableError
 from osprotocol._values.tagged.exceptions import ExceptionReader

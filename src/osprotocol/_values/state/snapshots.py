@@ -21,7 +21,7 @@ from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
 from osprotocol._values.inspection.columns import object_id
 from osprotocol._values.inspection.kinds import SCALARS, kind_of
-from osprotocol._values.state.readings import ChangeDetector, ShallowCopy, copy_shallowly, public_attributes
+from osprotocol._values.state.shallow_copies import ChangeDetector, ShallowCopy, copy_shallowly, public_attributes
 
 ABSENT: Final = object()
 """Stands for the value of a key or attribute that does not exist."""

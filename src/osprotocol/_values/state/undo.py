@@ -29,7 +29,7 @@ from osprotocol._values.state.patches import (
     put_list,
     put_members,
 )
-from osprotocol._values.state.readings import items_of
+from osprotocol._values.state.shallow_copies import items_of
 from osprotocol._values.state.snapshots import ABSENT, Difference, Snapshot
 from osprotocol._values.tagged.data import UnstorableError
 

@@ -1,7 +1,7 @@
 """The code versions on the Workers page."""
 
 from osprotocol._engine.views.worker_details import WorkerDetails
-from osprotocol._runtime.versions import Definition
+from osprotocol._runtime.peers import Definition
 from osprotocol.protocol.events import WorkerInfo
 from osprotocol.server.console.summaries.workers import worker_rows
 from tests.server.console.timelines.test_timeline import START

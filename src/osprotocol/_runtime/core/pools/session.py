@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._client.current import Target
 from osprotocol._foundation.packages import application_packages
-from osprotocol._runtime import own_logging
+from osprotocol._runtime import application_logging
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.processes.django_setup import describe_django
 from osprotocol._runtime.processes.exceptions import pack_error, unpack_fields
@@ -271,7 +271,7 @@ def _environment() -> Environment:
     path, argv = list(map(str, sys.path)), list(map(str, sys.argv))
     level_by_logger[""] = root.level
     disabled_level, logs_warnings = root.manager.disable, getattr(warnings.showwarning, "__module__", "") == "logging"
-    run_logging = own_logging.lowest_level, set(application_packages)
+    run_logging = application_logging.lowest_level, set(application_packages)
     return Environment(
         directory,
         dict(os.environ),

@@ -14,7 +14,7 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.core.pacing import MIN_BATCH_SIZE
-from osprotocol._runtime.operations.lookups import start_read
+from osprotocol._runtime.operations.store_reads import start_read
 from osprotocol._store.interface import Reader
 from osprotocol._values.json import encode
 from osprotocol._values.large import with_last_field

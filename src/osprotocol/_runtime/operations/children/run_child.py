@@ -40,7 +40,6 @@ from osprotocol._runtime.operations.children.outcomes import (
     request_outcome,
 )
 from osprotocol._runtime.operations.children.run_call import RunCall, has_input
-from osprotocol._runtime.operations.lookups import await_read, start_large_value_read
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching.recorded_calls import (
     check_recorded,
@@ -51,6 +50,7 @@ from osprotocol._runtime.operations.matching.recorded_calls import (
 from osprotocol._runtime.operations.requests.uncertain_calls import ask_before_start
 from osprotocol._runtime.operations.requests.unread_rejections import settle_unread_rejections
 from osprotocol._runtime.operations.steps.failed_items import item_of_child, outcome_with_item
+from osprotocol._runtime.operations.store_reads import await_read, start_large_value_read
 from osprotocol._runtime.replay.records import PreviousRun, Recorded, is_terminal_outcome
 from osprotocol._runtime.retry_later import RequestedDelays
 from osprotocol._runtime.signals import BranchStopped

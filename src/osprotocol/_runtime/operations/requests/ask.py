@@ -36,9 +36,9 @@ from osprotocol._runtime.core.accounting import may_be_unread, record_unread_ans
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.outcome_queue import Moment
-from osprotocol._runtime.operations.lookups import await_read, start_large_value_read
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded, replay_outcome, take_reusable
 from osprotocol._runtime.operations.requests.wait import RequestWait, newest_request_in, read_newest_request
+from osprotocol._runtime.operations.store_reads import await_read, start_large_value_read
 from osprotocol._runtime.replay.records import Recorded, describe
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._runtime.stored.fingerprints import Fingerprint, format_fingerprint

@@ -25,8 +25,8 @@ from osprotocol._runtime.calls.compare import (
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
-from osprotocol._runtime.operations.lookups import await_large_value
 from osprotocol._runtime.operations.requests.outcome_requests import AcceptedRecord, OutcomeRequest
+from osprotocol._runtime.operations.store_reads import await_large_value
 from osprotocol._runtime.replay.undone_calls import UndoneCalls
 from osprotocol._runtime.stored.markers import RepeatedCall
 from osprotocol._values.serialization.codec import Codec

@@ -19,7 +19,7 @@ from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.outcome_queue import Moment
-from osprotocol._runtime.operations.lookups import await_read, start_read
+from osprotocol._runtime.operations.store_reads import await_read, start_read
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Change, Operation, Transaction

@@ -5,7 +5,7 @@ run newest first, in the block's *rollback*. `_lifecycle/saga_records.py` define
 
 - `saga.py`: the object with which workflow code enters a block, registers an undo and leaves the block.
 - `block.py`: the state of an open block.
-- `mistakes.py`: the checks of an undo when it is registered.
+- `undo_checks.py`: the checks of an undo when it is registered.
 - `supervisor.py`: the open blocks of an attempt, and how they roll back if the code cannot leave them.
 - `abandoned.py`: blocks that were rolling back when a deploy changed their code.
 - `rollback.py`: the branch that runs the undos of one block.

@@ -31,8 +31,8 @@ from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.core.branches import RELATED_POSITIONS, Branch, Wait
 from osprotocol._runtime.operations.matching.recorded_calls import check_recorded
 from osprotocol._runtime.operations.sagas.block import OpenBlock, Undo
-from osprotocol._runtime.operations.sagas.mistakes import LoopVariableDetector, undo_problem
 from osprotocol._runtime.operations.sagas.supervisor import LEFT_OPEN_PROBLEM, supervisor_of
+from osprotocol._runtime.operations.sagas.undo_checks import LoopVariableDetector, undo_problem
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.stored.fingerprints import CallDetails, with_details

@@ -28,7 +28,7 @@ from osprotocol._lifecycle.spending import (
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.operations.lookups import await_read
+from osprotocol._runtime.operations.store_reads import await_read
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.json import decode, encode

@@ -13,8 +13,8 @@ from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.calls.compare import is_checkpoint_of
 from osprotocol._runtime.core.pools.checkpoints import delete_stored
-from osprotocol._runtime.operations.lookups import await_read
 from osprotocol._runtime.operations.steps.call import StepCall
+from osprotocol._runtime.operations.store_reads import await_read
 from osprotocol._runtime.replay.undone_checkpoints import reason_to_start_over
 from osprotocol._runtime.stored.markers import WHOLE_RUN, SavesCheckpoints
 from osprotocol._store.checkpoints import CheckpointRow, checkpoints_of_step

@@ -18,7 +18,7 @@ from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.calls.describe import Arguments
 from osprotocol._runtime.core.attempt import Attempt, executing_attempt
 from osprotocol._runtime.hosting.hosted import hosting
-from osprotocol._runtime.operations.lookups import read_large_value_now
+from osprotocol._runtime.operations.store_reads import read_large_value_now
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.markers import ToolCallRecord, ToolVerdict
 from osprotocol._store.transaction import Operation
