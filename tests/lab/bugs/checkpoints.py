@@ -39,7 +39,7 @@ BUGS = (
         "a branch beside a step discards its checkpoint",
         "an import in a gather starts over after each deploy",
         "_runtime/replay/undone_checkpoints.py",
-        "if is_same or is_beside(other.position, call.position):",
+        "if is_same or are_concurrent(other.position, call.position):",
         "if is_same:",
         _IMPORTS,
         r"finished items after",

@@ -23,7 +23,7 @@ BUGS = (
         "a call that writes nothing does not wait for the standby",
         "a repeated start or vote is acknowledged, and lost in a failover",
         "_postgres/store.py",
-        "if committed is not None or transaction.rests_on_reads(current.operations):",
+        "if earlier_commit is not None or transaction.depends_on_reads(current_try.operations):",
         "if False:",
         Node("tests/postgres/test_replication.py::test_a_repeated_start_waits_on_its_own_connection"),
         r"Task finished .*Client\.start\(\) done",

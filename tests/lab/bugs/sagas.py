@@ -47,7 +47,7 @@ BUGS = (
         "a rollback's request about running work stays open",
         "the refund waits for a person, although the slow charge has long ended",
         "_runtime/operations/sagas/rollback.py",
-        "self._ask(question, lambda: find() is None)",
+        "self._ask(question, lambda: find_work() is None)",
         "self._ask(question)",
         _SAGAS,
         r"do not come to an end.*The rollback waits for",

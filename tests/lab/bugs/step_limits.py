@@ -18,7 +18,7 @@ BUGS = (
         "the slots of a dead worker are not freed",
         "after a kill, the steps under a limit wait forever",
         "_engine/worker/membership.py",
-        "    step_queues.free_slots_of(transaction, key)\n",
+        "    step_admission.free_slots_of(transaction, key)\n",
         "",
         Cases("simulation", 199, 200),
         r"step_slots still has",
