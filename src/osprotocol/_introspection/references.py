@@ -18,8 +18,8 @@ offers no ``accept``, and a step with ``name=`` does not get the record that has
 more lenient: a new call may take the position of an interrupted step, which is then never executed again.
 
 **If a name is wrongly missing,** a record may go to another call: a person may ``accept`` the mismatch, or a step gets
-the record that has its function's name. If the code makes the accepted call after all, `Matcher.take_lent` notices, and
-a person decides. A call that would have displaced an interrupted step stops the run instead.
+the record that has its function's name. If the code makes the accepted call after all, `Matcher.take_provisional`
+notices, and a person decides. A call that would have displaced an interrupted step stops the run instead.
 
 The search misses a step behind a computed name (``getattr(shop, f"charge_{kind}")``), a property, a keyword-only
 default, a keyword of a `partial`, a large container, or the global variables of a library's function.

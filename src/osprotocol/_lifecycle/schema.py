@@ -80,7 +80,7 @@ def without_type_mark(schema: Any) -> Any:
 
 
 def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHOLE) -> Problems:
-    """Return what is wrong with a JSON value, as a `shortened` tuple of (path, message) pairs; empty if it fits.
+    """Return what is wrong with a JSON value, as a `shorten_problems` tuple of (path, message) pairs; empty if it fits.
 
     A schema with the `FROM_TYPE` mark is always checked with `Strictness.TYPE`. A value that is too costly to check is
     a problem only under `Strictness.WHOLE`; otherwise it passes.

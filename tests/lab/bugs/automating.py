@@ -13,7 +13,7 @@ BUGS = (
         "two runs start for one tick of a schedule",
         _SCHEDULES,
         "id=Tick(schedule.name, tick).run_id",
-        "id=starts._id_by_key.run_id(tick)",
+        "id=starts._ids.run_id(tick)",
         Node(f"{_CONFORMANCE}[a_backfill_starts_each_tick_once-lingering]"),
         r"assert .* in \[",
     ),

@@ -170,11 +170,8 @@ BUGS = (
         "a child is started again",
         "after a restart the same work is done by two child runs",
         "_runtime/operations/children/run_child.py",
-        "        child.id = previous_id\n"
-        "        return None\n"
-        '    # A retry or fork of the parent sets "repeat" if the child has to ask for its approvals again.\n'
-        "    how =",
-        "        return None\n    how =",
+        "        child.id = previous_id\n        return None\n    # A retry",
+        "        return None\n    # A retry",
         Cases("golden", 24),
         r"child of .*waits for",
     ),

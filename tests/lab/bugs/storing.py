@@ -13,7 +13,7 @@ BUGS = (
         "a start or an approval was confirmed and is gone after a crash",
         _STORE,
         '            connection.execute("COMMIT")\n        except',
-        '            if self.commits % 2:\n                connection.execute("COMMIT")\n        except',
+        '            if self.counters.commits % 2:\n                connection.execute("COMMIT")\n        except',
         Cases("named_points", 2),
         r"before the result of step \d+ was committed|was told|does not exist",
         hangs=True,

@@ -79,7 +79,7 @@ class Arguments:
         content: the reader, which has collected what the JSON omits, such as types and live values. None if all
             arguments are positional JSON scalars, which need no reader.
         _data_by_slot: the JSON data of each argument by slot; None if `content` is.
-        _old, _former, _released: caches for the digests of earlier releases.
+        _old_digests, _pandas2_forms, _legacy_form: caches for the digests of earlier releases.
 
     Raises:
         InvalidValueError: an argument contains a coroutine that was not awaited.
@@ -547,7 +547,7 @@ def _find_leaves(values: list[Any], path: str, column_by_path: dict[str, list[An
     """Split values as `_add_checksums` would, and collect the leaves of each path in a column.
 
     Raises:
-        IrregularError: two columns have the same path.
+        NotColumnarError: two columns have the same path.
     """
     classes = set(map(type, values))
     if dict in classes:

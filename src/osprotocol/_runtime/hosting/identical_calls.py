@@ -41,7 +41,7 @@ class CallLabels:
         _unclaimed_by_label: the recorded calls that no call has claimed, by label, lowest number first.
         _recorded_by_label: all recorded calls, by label.
         _used_labels: the labels that are recorded, or were proposed in this pass.
-        _by_task, _by_kin, _at_birth: the recorded calls by (task id, turn), for each of the three ids of a `Lineage`.
+        _by_task, _by_kin, _by_birth: the recorded calls by (task id, turn), for each of the three ids of a `Lineage`.
         _by_subject: the unclaimed calls by subject digest, and then by label. Timeless digests begin with ``~``.
         _called_turns: the (task, turn) of each call in this pass so far.
         _guessing_task_by_subject: for each record that was claimed despite another subject, the claiming task by the

@@ -52,7 +52,7 @@ class EventSender:
         is_forked: whether this process is a child that a step has forked. Such a child cannot reach the worker, as is
             also true if a step in a thread forks.
         sending_thread: the id of the thread that is using the socket; None if no thread is.
-        deferred_signal: a signal to raise again once that thread is done, or 0. `SoftLimit` sets it, so that its
+        deferred_signal: a signal to raise again once that thread is done, or 0. `StepInterrupter` sets it, so that its
             exception does not cut a message in two.
     """
 

@@ -62,7 +62,7 @@ class History:
         carried: the requests of the previous chapter whose answers no code has seen.
 
     What earlier attempts have left:
-        retry_event: the number of the event that ended the previous attempt; 0 if there was none.
+        retry_event_number: the number of the event that ended the previous attempt; 0 if there was none.
         reusable: the records that have lost their position, and are reused if the code makes the same call.
         undone: the steps that were executed but have no outcome that counts. The same call executes such a step again,
             with the same idempotency key. This is unrelated to the undos of a saga.
@@ -90,14 +90,14 @@ class History:
         abandoned_threads: the event of each abandoned thread that undos may have to wait for, by the thread's id.
         queued_steps: the positions of the steps that have waited for a limit; None if there are none.
         mismatched_codes: the code versions that did not match the journal at the run's current point.
-        interruption_event: the number of the newest event with which a cancel or the run's timeout reached this
+        interruption_event_number: the number of the newest event with which a cancel or the run's timeout reached this
             attempt; 0 if neither has.
         was_idle: whether the code had seen all outcomes when the run was last parked, and none has been added since.
         has_old_claim: whether a release up to 0.2.0 has executed this chapter.
         accepts: the differences between the code and the journal that people have accepted.
         cancel: when the code received the cancel, if it has.
         counts: the number of events of each type.
-        shifts: the pauses and skipped retry delays that have moved the run's timers.
+        timer_shifts: the pauses and skipped retry delays that have moved the run's timers.
     """
 
     # These defaults are shared by all instances, so they are replaced and never changed in place.
@@ -121,7 +121,7 @@ class History:
     cancel = DeliveredCancel()
     timer_shifts = TimerShifts()
     _reached: dict[str, int] | None = None
-    """The cached result of `furthest` for `recorded`, which `has_passed` computes on its first call."""
+    """The cached result of `last_operation_by_branch` for `recorded`, which `has_passed` computes on its first call."""
 
     def __init__(self) -> None:
         self.recorded: dict[str, Recorded] = {}

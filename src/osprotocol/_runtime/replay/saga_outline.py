@@ -237,6 +237,6 @@ def _first_outcome_by_group(recorded: Mapping[str, Recorded], positions: Iterabl
 
 
 def _is_followed(reached: Mapping[str, int], position: str) -> bool:
-    """Return whether the branch of `position` has a later operation, according to `reached`, a result of `furthest`."""
+    """Return whether the branch of `position` has a later operation, according to `reached`, a result of `last_operation_by_branch`."""
     branch, _, number = position.rpartition(".")
     return reached.get(branch, 0) > int(number)

@@ -73,8 +73,8 @@ def to_tree(data: Any, layout: Mapping[str, Any], schema: Schema) -> ClassTree:
 def _fill_trees(column: list[_Cell], layout: Mapping[str, Any], root: Schema) -> None:
     """Fill in the trees of a column and, recursively, those of the columns of its parts.
 
-    The values must be visited in the same order as in `Members.tag`, which applies a layout when a value is loaded.
-    `root` is the schema of the whole value.
+    The values must be visited in the same order as in `DeclaredClasses.tag`, which applies a layout when a value is
+    loaded. `root` is the schema of the whole value.
     """
     labels = list(layout)
     order = layout.get(ORDER_LABEL, [0] * len(column))

@@ -153,7 +153,7 @@ class ContentReader:
     def _read_items(self, items: Any, keys: Any, path: Path) -> list[Any]:
         """Return the content of each item of a container. `keys` has the index or key of each, for its path.
 
-        `WholeContent` overrides this to read long containers faster.
+        `BulkContentReader` overrides this to read long containers faster.
         """
         return [self.read(item, (path, key)) for item, key in zip(items, keys, strict=False)]
 

@@ -148,7 +148,7 @@ def field_table(cls: Any, records: list[Any]) -> DictTable:
     """Return the fields of models or dataclasses of one class as a table. This is the bulk form of `fields_of`.
 
     Raises:
-        IrregularError: the class is neither a model nor a dataclass, an instance lacks a field, or a model holds
+        NotColumnarError: the class is neither a model nor a dataclass, an instance lacks a field, or a model holds
             something other than its declared and extra fields.
     """
     if issubclass(cls, BaseModel):

@@ -9,8 +9,8 @@ type metadata.
 1. Validate the value against its `compiled_type`. Iterators are read, and `substitution` replaces the parts that
    pydantic cannot write.
 2. Write the JSON. If that fails, `write_errors` finds the part to blame.
-3. Read the JSON back. `provenance` records which classes were written, so that `Members` can pick the right member of a
-   union.
+3. Read the JSON back. `provenance` records which classes were written, so that `DeclaredClasses` can pick the right
+   member of a union.
 4. Compare the two values (`roundtrip`, or `bulk_roundtrip` for long lists). A difference becomes a note if a note can
    undo it, a *loss* if the value is still usable, and otherwise an error. After an error, stages 2 to 4 are repeated
    with other options, such as writing by alias.

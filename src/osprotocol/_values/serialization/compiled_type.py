@@ -196,7 +196,7 @@ class CompiledType:
         """The validator for Python data that contains iterators.
 
         It reads an iterator only where the type asks for a collection, and within the budget that the caller has put in
-        the context variable `allowance`.
+        the context variable `current_allowance`.
         """
         return cast(SchemaValidator, self._compile(SchemaValidator, self._adapt(self.schema, "lazy", None)))
 
@@ -606,7 +606,7 @@ def _to_record(cls: Any, value: Any) -> Any:
 
 
 _attrs_in_progress: set[type] = set()
-"""The attrs classes whose fields are being compiled, to end recursion. The lock `compiling` guards it."""
+"""The attrs classes whose fields are being compiled, to end recursion. The lock `compile_lock` guards it."""
 
 
 def _check_attrs(cls: type) -> CompiledType | None:

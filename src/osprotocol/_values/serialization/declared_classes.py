@@ -131,7 +131,7 @@ class DeclaredClasses:
 
         Args:
             what: how the error names the value.
-            count_by_class: the `census` of the original value.
+            count_by_class: the `count_classes` of the original value.
             value: the value after validating or loading.
 
         Raises:

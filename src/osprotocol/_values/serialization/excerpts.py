@@ -2,7 +2,7 @@
 
 An *excerpt* is a shortened rendering of a value for people to read. It is stored, so it must not reveal what the
 value's own JSON would hide: a field that a serializer encrypts, or one that is excluded. Parts without such rules are
-returned unchanged, for `plain` to render later.
+returned unchanged, for `display_data` to render later.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ def may_be_encrypted(value: Any, annotation: Any = Any) -> bool:
 
 
 def _texts_in(value: Any) -> set[str]:
-    """Return all strings and bytes in a value, as `plain` renders them."""
+    """Return all strings and bytes in a value, as `display_data` renders them."""
     return {display_data(part) for level, _ in levels_of(value) for part in level if type(part) in (str, bytes)}
 
 

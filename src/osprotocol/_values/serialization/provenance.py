@@ -1,7 +1,7 @@
 """Records which classes a stored value had, and where. This *provenance* is part of the value's type metadata.
 
 JSON alone cannot distinguish two members of a union that have the same fields, or show that a field was renamed since
-the value was stored. The provenance provides what is missing; `Members` uses it when the value is read.
+the value was stored. The provenance provides what is missing; `DeclaredClasses` uses it when the value is read.
 
 Its main part is the *layout*, which locates the *records* (models and dataclasses). A layout describes a *column*: all
 values with the same role, such as the items of a list. A long list therefore needs no more space than one item, unless

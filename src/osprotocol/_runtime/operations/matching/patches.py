@@ -62,7 +62,7 @@ class Patch:
         line = calling_line()
         evidence = self._evidence_at(attempt, position)
         # A patch that was added after its new code was deployed has no record. `attempt.assumed` lets a replay check
-        # try such a patch as True, and `decline` notes the candidates for that.
+        # try such a patch as True, and `decline_patch` notes the candidates for that.
         answer = evidence is not _PatchEvidence.OLD_CODE or self._name in attempt.assumed
         if not answer:
             attempt.cursor.decline_patch(self._name, position)

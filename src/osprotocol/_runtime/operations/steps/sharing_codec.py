@@ -39,7 +39,7 @@ class _ReplayedChanges(NamedTuple):
     """The recorded changes of a step to one object, which wait for their turn to be applied."""
 
     state: SharedState
-    action: Callable[[], None]  # applies the changes; it is in `state.waiting` until then
+    action: Callable[[], None]  # applies the changes; it is in `state.pending_replays` until then
     settles: bool  # hosted code must first run the hooks that follow earlier steps
 
 
