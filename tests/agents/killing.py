@@ -25,7 +25,7 @@ import apsw
 
 from osprotocol import current_step
 from osprotocol._sqlite.store import SqliteStore
-from osprotocol._store.transaction import Operation
+from osprotocol._store.operations import Operation
 from tests.patience import PATIENCE_S
 
 DATABASE, EFFECTS, RESULT = Path("runs.db"), Path("effects.txt"), Path("result.json")

@@ -19,7 +19,7 @@ from osprotocol._foundation.ids import Ids
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.interface import CommitBatch
-from osprotocol._store.transaction import Operation
+from osprotocol._store.operations import Operation
 from osprotocol.client import Client
 from osprotocol.engine import Engine
 from tests.crash.clock import ManualClock

@@ -12,6 +12,7 @@ from osprotocol._postgres.commits.read_cache import WriteLog, only_reads
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._sqlite.store import SqliteStore
 from osprotocol._sqlite.transaction import SqliteTransaction
+from osprotocol._store.operations import run_operation
 from osprotocol._store.transaction import Transaction
 from tests.lab import simulation
 from tests.lab.harness import Tally
@@ -56,7 +57,7 @@ def with_dry_runs(patch):
     def run(real, operation):
         if operation in batch[:2]:
             dry_run(real, [one.run for one in batch[batch.index(operation) :] if one.sequence is not None])
-        Transaction.run(real, operation)
+        run_operation(real, operation)
 
     def for_each(real, function, items):
         dry_run(real, [lambda dry, item=item: function(dry, item) for item in items])
@@ -72,7 +73,8 @@ def with_dry_runs(patch):
     # `gc.unfreeze` moves a world's objects to the oldest generation.
     patch.setattr(world, "close_unbegun_coroutines", partial(world.close_unbegun_coroutines, generation=None))
     patch.setattr(SqliteStore, "commit", noting)
-    for name, method in (("run", run), ("for_each", for_each), ("execute", checked)):
+    patch.setattr("osprotocol._sqlite.store.run_operation", run)
+    for name, method in (("for_each", for_each), ("execute", checked)):
         patch.setattr(SqliteTransaction, name, method)
     return unnoticed
 

@@ -24,7 +24,8 @@ from osprotocol._lifecycle.state import RequestState
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._sqlite.transaction import LastIds, SqliteTransaction
 from osprotocol._store.directory import voter_slot_in
-from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._store.operations import FunctionOperation, Operation, run_operation
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
 from osprotocol.errors import InvalidOptionError
@@ -193,7 +194,7 @@ class History:
             transaction = SqliteTransaction(self.connection, self.ids, {}, self.now)
             for act in acts:
                 operation = FunctionOperation(act.do)
-                transaction.run(operation)
+                run_operation(transaction, operation)
                 act.judge(operation)
             if transaction.has_rows():
                 transaction.write()

@@ -9,7 +9,7 @@ from typing import Any
 
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._store.interface import CommitBatch
-from osprotocol._store.transaction import Operation
+from osprotocol._store.operations import Operation
 from osprotocol.connect import _backend_of
 from osprotocol.engine import Engine
 from tests.crash.clock import ManualClock

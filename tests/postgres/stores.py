@@ -11,7 +11,8 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._postgres.connections.address import parse_address
 from osprotocol._postgres.store import PostgresStore
 from osprotocol._store.interface import CommitBatch
-from osprotocol._store.transaction import FunctionOperation, Transaction
+from osprotocol._store.operations import FunctionOperation
+from osprotocol._store.transaction import Transaction
 from tests.lifecycle.situations import start_command
 
 

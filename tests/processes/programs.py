@@ -22,7 +22,7 @@ from typing import Any
 from osprotocol import Context, Retry, connect, current_step, step, workflow
 from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.interface import CommitBatch
-from osprotocol._store.transaction import Operation
+from osprotocol._store.operations import Operation
 from osprotocol._values.json import decode
 from osprotocol.cli.target import load_workflows
 from osprotocol.connect import connect_hooked

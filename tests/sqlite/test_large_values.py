@@ -14,7 +14,7 @@ import pytest
 
 from osprotocol import Context, Execution, connect, step, workflow
 from osprotocol._sqlite.doctor import examine
-from osprotocol._store.transaction import Operation
+from osprotocol._store.operations import Operation
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import CorruptDatabaseError, LimitExceededError, ValueNotFoundError

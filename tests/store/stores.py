@@ -15,8 +15,9 @@ from osprotocol._foundation.clock import SystemClock
 from osprotocol._lifecycle import commands as c
 from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.interface import CommitBatch
+from osprotocol._store.operations import FunctionOperation
 from osprotocol._store.rows import checksum
-from osprotocol._store.transaction import FunctionOperation, Transaction
+from osprotocol._store.transaction import Transaction
 from tests.lifecycle.situations import Story, start_command
 from tests.patience import PATIENCE_S
 

@@ -23,7 +23,8 @@ from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.state import RunState
 from osprotocol._postgres.changes.wakeup import CallerWakeup
 from osprotocol._store.interface import Store
-from osprotocol._store.transaction import Operation, Transaction
+from osprotocol._store.operations import Operation
+from osprotocol._store.transaction import Transaction
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.large import LARGE_BYTES, large_value_in
 from osprotocol.engine import acting

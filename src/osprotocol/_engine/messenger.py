@@ -28,9 +28,10 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import check_person
 from osprotocol._store import message_scope, messages, successors
 from osprotocol._store.interface import Store
+from osprotocol._store.operations import Grouped
 from osprotocol._store.reader import Reader
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._store.transaction import Grouped, Transaction
+from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import decode, encode

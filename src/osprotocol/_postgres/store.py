@@ -48,7 +48,8 @@ from osprotocol._postgres.queries import DIALECT, Queries
 from osprotocol._postgres.reads.reader import PostgresReader
 from osprotocol._store.fork_guard import ForkGuard
 from osprotocol._store.interface import CommitBatch, merge_changes
-from osprotocol._store.transaction import Change, Operation, Transaction
+from osprotocol._store.operations import Operation
+from osprotocol._store.transaction import Change, Transaction
 from osprotocol._tracing.error_log import is_interrupt
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 

@@ -55,9 +55,10 @@ from osprotocol._sqlite.upgrade import upgrade, warn_of_restate_copy
 from osprotocol._store.counters import StoreCounters
 from osprotocol._store.fork_guard import ForkGuard
 from osprotocol._store.interface import ChangeFilter, CommitBatch, merge_changes
+from osprotocol._store.operations import Operation, run_grouped, run_operation
 from osprotocol._store.owned_runs import OwnedRuns
 from osprotocol._store.rows import event_of_row
-from osprotocol._store.transaction import Change, Operation, Transaction
+from osprotocol._store.transaction import Change, Transaction
 from osprotocol._store.work_hints import WorkHints
 from osprotocol._store.worker_status import WorkerStatusCheck
 from osprotocol._tracing.error_log import ErrorLog
@@ -330,8 +331,8 @@ class SqliteStore:
             last_delivered_id = self.ids.journal
             transaction = SqliteTransaction(connection, self.ids, self.owned, self.clock.now())
             for operation in operations:
-                transaction.run(operation)
-            transaction.run_grouped(operations)
+                run_operation(transaction, operation)
+            run_grouped(transaction, operations)
             self.before_commit(transaction)
             if transaction.has_rows():
                 transaction.write()

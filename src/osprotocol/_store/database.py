@@ -15,9 +15,10 @@ from typing import Any, TypeVar
 from osprotocol._foundation.clock import Clock
 from osprotocol._foundation.ids import Ids
 from osprotocol._store.interface import Reader, Store
+from osprotocol._store.operations import FunctionOperation
 from osprotocol._store.reader import Need
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._store.transaction import FunctionOperation, Transaction
+from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol.engine import acting
 

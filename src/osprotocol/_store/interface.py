@@ -16,10 +16,11 @@ from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._store.counters import StoreCounters
+from osprotocol._store.operations import Operation
 from osprotocol._store.owned_runs import OwnedRuns
 from osprotocol._store.queries import Dialect
 from osprotocol._store.reader import Reader as Reader
-from osprotocol._store.transaction import Change, Operation, Transaction
+from osprotocol._store.transaction import Change, Transaction
 from osprotocol._store.work_hints import WorkHints
 from osprotocol._store.worker_status import WorkerStatusCheck
 from osprotocol.errors import OSProtocolError

@@ -14,7 +14,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from osprotocol._foundation import limits
-from osprotocol._store.transaction import Grouped, Transaction
+from osprotocol._store.operations import Grouped
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
 NUMBERS_PER_CLAIM: Final = 10**9

@@ -18,6 +18,7 @@ from typing import Any, Literal, NamedTuple
 
 from osprotocol._foundation.clock import US_PER_S
 from osprotocol._lifecycle.state import RunState
+from osprotocol._store.large_values import delete_unused_values, release_values_of
 from osprotocol._store.queries import ALL_ROWS, scalar
 from osprotocol._store.reader import Reader
 from osprotocol._store.reader_pool import ReaderPool
@@ -198,7 +199,7 @@ def erase_messages(transaction: Transaction, deleted: Collection[RunState]) -> N
     if messages:
         transaction.execute_many("erase_message", [(message,) for message in messages])
         # A message holds its large values under its negated number.
-        transaction.release_values_of([-message for message in messages])
+        release_values_of(transaction, [-message for message in messages])
 
 
 def _remaining_relatives(transaction: Transaction, deleted: Collection[RunState]) -> list[RunState]:
@@ -237,7 +238,7 @@ def delete_old_messages(transaction: Transaction) -> Literal["none", "some", "st
         return "stale"
     if not transaction.try_execute("forget_messages", min(now, computed_at) - MIN_RETENTION_US, watermark):
         return "none"
-    transaction.delete_unused_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
+    delete_unused_values(transaction, {digest for (digest,) in transaction.rows("delete_uses_of_messages")})
     return "some"
 
 

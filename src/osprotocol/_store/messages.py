@@ -26,6 +26,7 @@ from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._store import decisions, successors
+from osprotocol._store.large_values import release_values_of, use_value
 from osprotocol._store.message_scope import MessageScope, scope_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import Reader
@@ -72,7 +73,7 @@ def _store_and_deliver(transaction: Transaction, number: int, message: Message, 
     topic, now = topic_of(message.name, message.key), transaction.now
     ids = (None, None) if message.id is None else _sent_as_values(message)
     transaction.execute("add_message", number, *ids, topic, message.value, by, now, int(message.is_shared))
-    transaction.use_value(-number, message.value)
+    use_value(transaction, -number, message.value)
     detail = {"name": message.name, "key": message.key}
     transaction.audit("message.send", actor, None, detail, by=by)
     transaction.keep_staged()  # if one delivery fails, the message stays for the others
@@ -186,7 +187,7 @@ def answer_call(transaction: Transaction, key: int, name: str, number: int, answ
     """Store the answer to a call, unless it already has one. A fork cannot answer a call to its source."""
     topic = topic_of(name + calls.SUFFIX, transaction.state(key).key_root_id)
     transaction.execute("answer_message", number, topic, answer)
-    transaction.use_value(-number, answer)
+    use_value(transaction, -number, answer)
 
 
 def withdraw_call(transaction: Transaction, key: int, name: str, number: int) -> bool:
@@ -200,7 +201,7 @@ def withdraw_call(transaction: Transaction, key: int, name: str, number: int) ->
     if any(_has_received(transaction, run, number) for run in runs):
         return False
     transaction.execute("withdraw_message", number)
-    transaction.release_values_of([-number])
+    release_values_of(transaction, [-number])
     if not state.is_final:
         note = calls.answer_text(number, "withdrawn")
         # Record the withdrawal as an event, because another caller may be waiting for a call with the same id.

@@ -1,8 +1,8 @@
 """`Transaction`: decides commands for any number of runs, and writes all their changes in one commit.
 
-The `Writer` collects *operations* (units of work, such as a start, a vote or a step's record) into a *batch*, and the
-store runs the whole batch in one transaction (group commit). A rejected operation must not affect the others, so its
-changes pass through three stages:
+The `Writer` collects *operations* (units of work, such as a start, a vote or a step's record; see `operations.py`) into
+a *batch*, and the store runs the whole batch in one transaction (group commit). A rejected operation must not affect
+the others, so its changes pass through three stages:
 
 1. *Staged*: `apply` has decided a command, and later reads of states see the result. `drop_staged` can still discard
    it.
@@ -65,7 +65,7 @@ from osprotocol._store.skipped_undos import describe_skipped_undos
 from osprotocol._tracing.error_log import is_refusal
 from osprotocol._values.attachments import PayloadWithFiles
 from osprotocol._values.json import encode
-from osprotocol._values.large import LoadedRecord, has_large_value, large_value_in
+from osprotocol._values.large import has_large_value
 from osprotocol.engine import Acting
 from osprotocol.errors import CorruptDatabaseError, DuplicateRequestError, RunNotFoundError, StoreError
 
@@ -73,87 +73,9 @@ T = TypeVar("T")
 R = TypeVar("R")
 REPLY_RETENTION_US = 24 * 3_600_000_000
 """How long the ``Idempotency-Key`` of an HTTP request is remembered. In this module it is called a *reply key*."""
-_PART_BYTES = 262_144
-"""The size of one row of a large value. Code that streams the value holds one part at a time."""
 SHORT_JOURNAL_EVENTS = 100
 """A chapter up to this length is read in the transaction that claims its run, and replays quickly."""
 _FIRST_COLUMN = 0
-
-
-class Operation:
-    """A unit of work to run in a transaction, with a callback for its outcome.
-
-    Attributes:
-        error: why the operation was rejected or its batch failed; None after a success.
-        result: what `run` returned.
-        force_sync: sync the commit to disk even at durability ``normal``. Starts and people's decisions set this.
-    """
-
-    __slots__ = ("error", "result")
-    error: BaseException | None
-    result: Any
-    force_sync = False
-
-    @property
-    def sequence(self) -> object:
-        """An object that this operation shares with the earlier operations that it depends on.
-
-        A store may reorder a batch to share round trips, but operations with the same sequence stay in order. None
-        means that the operation gets no dry runs, and runs after everything that was queued before it.
-        """
-        return None
-
-    def run(self, transaction: Transaction) -> Any:
-        """Do the work and return its result. An exception rejects the operation. This may be called more than once."""
-
-    def finished(self) -> None:
-        """Handle `result` or `error`. Called on the event loop after the operation was committed or rejected."""
-
-
-class FunctionOperation(Operation):
-    """An operation that calls a function.
-
-    Args:
-        function: does the work in the transaction.
-        done: called with the operation after it was committed or rejected.
-        is_pure: the function changes nothing outside the transaction, so it may get dry runs.
-    """
-
-    __slots__ = ("_done", "_function", "_is_pure")
-
-    def __init__(
-        self,
-        function: Callable[[Transaction], Any],
-        done: Callable[[Operation], None] | None = None,
-        *,
-        is_pure: bool = False,
-    ) -> None:
-        self._function, self._done, self._is_pure = function, done, is_pure
-
-    @property
-    def sequence(self) -> object:
-        return self if self._is_pure else None
-
-    def run(self, transaction: Transaction) -> Any:
-        return self._function(transaction)
-
-    def finished(self) -> None:
-        if self._done is not None:
-            self._done(self)
-
-
-class Grouped(NamedTuple):
-    """A result with which an operation defers its work, so that one call does it for many operations.
-
-    After all operations of the batch have run, `Transaction.run_grouped` calls each distinct function once.
-
-    Attributes:
-        function: takes the transaction and all items, and returns a result or an exception for each item.
-        item: this operation's element in the list of items.
-    """
-
-    function: Callable[[Transaction, list[Any]], Sequence[Any]]
-    item: Any
 
 
 class Change(NamedTuple):
@@ -186,19 +108,10 @@ class _Reply(NamedTuple):
     run: str | None  # the id of the run to answer with
 
 
-def _attached_data(text: str) -> bytes | None:
-    """Return the large value that is attached to a record's text; None if the text has none attached."""
-    return text.data if isinstance(text, LoadedRecord) else None
-
-
 class Transaction(ABC):
     """The view of the database that the operations of one batch share. It must not be used after the commit.
 
     This class tracks the changes in memory. Each store has a subclass that executes the queries and writes the rows.
-
-    A value over 64 KiB (a *large value*) is stored once, under its digest. The table ``large_uses`` lists its
-    *holders*: the keys of the runs that use it, and the negated keys of messages. The value is deleted with its last
-    holder.
 
     Attributes:
         now: the instant of the commit. A bulk action advances it between its runs.
@@ -244,7 +157,7 @@ class Transaction(ABC):
         self._requests: dict[int, RequestState] = {}
         self._logs: list[LogRow] = []
         # The undo log of the staged changes. Each entry has the dirty run, and what to restore in it: its state (None
-        # if the run was not dirty yet), its number of events, and `is_rewritten`.
+        # if the run was not dirty yet), its number of events, and `has_changed_row`.
         self._undo_log: list[tuple[DirtyRun, RunState | None, int, bool]] = []
         self._staged_requests: list[RequestState] = []
         self._audit: list[AuditRecord] = []
@@ -260,7 +173,7 @@ class Transaction(ABC):
         self._has_large_values = False
         self.item_errors: list[tuple[str, Exception]] = []
 
-    # ------------------------------------------------------------------ reading
+    # ------------------------------------------------------------- reading runs
 
     def state(self, key: int, request_id: str | None = None) -> RunState:
         """Return a run's state with its open requests, including the changes of this transaction.
@@ -383,9 +296,66 @@ class Transaction(ABC):
             raise CorruptDatabaseError(f"journal of run {key}", problem) from error
         return events
 
+    def preload(self, keys: Iterable[int]) -> None:
+        """Prefetch the states of the runs with the given keys, unless they are in memory."""
+        missing = (
+            (key,)
+            for key in keys
+            if key not in self._dirty_by_key and key not in self._loaded_by_key and not self._cache.get(key)
+        )
+        self.prefetch("load_run", missing)
+
+    def preload_journals(self, states: Iterable[RunState]) -> None:
+        """Prefetch the stored events of those given runs whose journals are short. The runs must be dirty."""
+        short_runs = (
+            run
+            for run in states
+            if run.chapter_length <= SHORT_JOURNAL_EVENTS and not self._dirty_by_key[run.key].is_new
+        )
+        self.prefetch("events_of_run", ((state.key, state.chapter - 1, ALL_ROWS) for state in short_runs))
+
+    def assume_ready(self, predicted: RunState) -> bool:
+        """Return whether the predicted state of a new run (`ReadyRuns.predicted`) may be claimed without a read.
+
+        The commit then checks the prediction, and the batch runs again if it was wrong.
+        """
+        return False
+
+    @property
+    def dirty_runs(self) -> Iterable[DirtyRun]:
+        """The runs that the transaction has changed so far."""
+        return self._dirty_by_key.values()
+
+    def dirty_runs_in_queues(self, *queues: str) -> list[DirtyRun]:
+        """Return the runs with changed rows that are or were in any of the given queues of limits."""
+        keys = {key: None for queue in queues for key in self._keys_by_queue.get(queue, ())}
+        return [self._dirty_by_key[key] for key in keys if key in self._dirty_by_key]
+
+    def dirty_states(self) -> Iterator[RunState]:
+        """Iterate over the current states of the runs that this transaction has changed."""
+        return map(attrgetter("state"), self._dirty_by_key.values())
+
+    # -------------------------------------------------------- queries and locks
+
     @abstractmethod
     def iter_rows(self, query: str, *arguments: object) -> Iterator[tuple[Any, ...]]:
         """Iterate over the rows of a named query."""
+
+    def rows(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
+        """Return the rows of a named query."""
+        return list(self.iter_rows(query, *arguments))
+
+    def keys(self, query: str, *arguments: object) -> list[int]:
+        """Return the first column of a named query's rows."""
+        return [row[_FIRST_COLUMN] for row in self.rows(query, *arguments)]
+
+    def rare_keys(self, query: str, argument: str) -> list[int]:
+        """Return the first column of a query that seldom has rows.
+
+        To save a round trip, a store may return an empty list unread, check that in the commit, and run the batch again
+        if the assumption was wrong.
+        """
+        return self.keys(query, argument)
 
     def execute(self, query: str, *arguments: object) -> None:
         """Execute a named query that writes. A store may send it with its next read, or with the commit."""
@@ -429,52 +399,11 @@ class Transaction(ABC):
             and a store without round trips reads nothing.
         """
 
-    def preload(self, keys: Iterable[int]) -> None:
-        """Prefetch the states of the runs with the given keys, unless they are in memory."""
-        missing = (
-            (key,)
-            for key in keys
-            if key not in self._dirty_by_key and key not in self._loaded_by_key and not self._cache.get(key)
-        )
-        self.prefetch("load_run", missing)
-
-    def preload_journals(self, states: Iterable[RunState]) -> None:
-        """Prefetch the stored events of those given runs whose journals are short. The runs must be dirty."""
-        short_runs = (
-            run
-            for run in states
-            if run.chapter_length <= SHORT_JOURNAL_EVENTS and not self._dirty_by_key[run.key].is_new
-        )
-        self.prefetch("events_of_run", ((state.key, state.chapter - 1, ALL_ROWS) for state in short_runs))
-
     @abstractmethod
     def savepoint(self) -> AbstractContextManager[object]:
         """Return a context manager that rolls back the SQL writes of its block if the block raises."""
 
-    def rows(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
-        """Return the rows of a named query."""
-        return list(self.iter_rows(query, *arguments))
-
-    def keys(self, query: str, *arguments: object) -> list[int]:
-        """Return the first column of a named query's rows."""
-        return [row[_FIRST_COLUMN] for row in self.rows(query, *arguments)]
-
-    def rare_keys(self, query: str, argument: str) -> list[int]:
-        """Return the first column of a query that seldom has rows.
-
-        To save a round trip, a store may return an empty list unread, check that in the commit, and run the batch again
-        if the assumption was wrong.
-        """
-        return self.keys(query, argument)
-
-    def assume_ready(self, predicted: RunState) -> bool:
-        """Return whether the predicted state of a new run (`ReadyRuns.predicted`) may be claimed without a read.
-
-        The commit then checks the prediction, and the batch runs again if it was wrong.
-        """
-        return False
-
-    # ------------------------------------------------------------------ writing
+    # ---------------------------------------------------------- staging changes
 
     @abstractmethod
     def next_run_key(self) -> int:
@@ -487,17 +416,6 @@ class Transaction(ABC):
     @abstractmethod
     def next_message_key(self) -> int:
         """Return the key for a new message. It is higher than the keys of all messages on the locked topics."""
-
-    @abstractmethod
-    def leave_tombstone(self, removed: int) -> None:
-        """Write an event that says that `removed` runs were deleted, so that other processes notice the deletion.
-
-        The transaction must change nothing else.
-        """
-
-    @abstractmethod
-    def write(self) -> None:
-        """Send the kept changes to the database, without committing."""
 
     def apply(
         self,
@@ -557,6 +475,17 @@ class Transaction(ABC):
                 self._stage(target_decision, state)
                 pending.extend((target_decision.state, further) for further in target_decision.followups)
 
+    def _followup_targets(self, source: RunState, target: str) -> list[int]:
+        """Return the keys of the runs that a follow-up is for: the ``parent``, or all unfinished ``children``."""
+        if target == "parent":
+            return [] if source.parent is None else [source.parent]
+        stored_keys = self.keys("children", source.key)
+        self.preload(stored_keys)
+        # The children may pass the command on to their own children.
+        self.prefetch("children", ((key,) for key in stored_keys))
+        dirty_keys = [dirty.state.key for dirty in self._dirty_by_key.values() if dirty.state.parent == source.key]
+        return [key for key in dict.fromkeys((*stored_keys, *dirty_keys)) if not self.state(key).is_final]
+
     def audit(
         self,
         action: str,
@@ -600,17 +529,6 @@ class Transaction(ABC):
         self.expect_read("find_reply", key, self.replies_since)
         if key in self._replies or self.rows("find_reply", key, self.replies_since):
             raise DuplicateRequestError(key)
-
-    def _followup_targets(self, source: RunState, target: str) -> list[int]:
-        """Return the keys of the runs that a follow-up is for: the ``parent``, or all unfinished ``children``."""
-        if target == "parent":
-            return [] if source.parent is None else [source.parent]
-        stored_keys = self.keys("children", source.key)
-        self.preload(stored_keys)
-        # The children may pass the command on to their own children.
-        self.prefetch("children", ((key,) for key in stored_keys))
-        dirty_keys = [dirty.state.key for dirty in self._dirty_by_key.values() if dirty.state.parent == source.key]
-        return [key for key in dict.fromkeys((*stored_keys, *dirty_keys)) if not self.state(key).is_final]
 
     def _stage(self, decision: Decision, before: RunState | None, may_skip_row: bool = False) -> None:
         """Stage a decision, and note in the undo log how to discard it.
@@ -673,6 +591,52 @@ class Transaction(ABC):
             if has_large_value(request.answer) or type(request.payload) is PayloadWithFiles:
                 self._has_large_values = True
 
+    def log(self, row: LogRow) -> None:
+        """Add a line to a run's log. The line is not staged, so `drop_staged` does not discard it."""
+        self._logs.append(row)
+
+    def set_request_message(self, request: RequestState, message: str | None) -> None:
+        """Stage a new `message` for a closed request.
+
+        The caller must also add an event or a log line, because a changed request alone does not count for `has_rows`.
+        """
+        self._staged_requests.append(request := request._replace(message=message))
+        if (dirty := self._dirty_by_key.get(request.run)) is not None:
+            # The run's state may hold its own copy of the request.
+            requests = tuple(request if other.key == request.key else other for other in dirty.state.requests)
+            self._stage(Decision(dirty.state.replace(requests=requests), []), dirty.state, may_skip_row=True)
+
+    # --------------------------------------------------- keeping and discarding
+
+    def keep_staged(self) -> None:
+        """Make the staged changes part of the transaction, so that `drop_staged` no longer discards them."""
+        self._undo_log.clear()
+        if self._staged_logs:
+            self._logs += self._staged_logs
+            self._staged_logs = ()
+        if self._staged_requests:
+            for request in self._staged_requests:
+                self._requests[request.key] = request
+            self._staged_requests = []
+        if self._staged_audit:
+            self._audit.extend(self._staged_audit)
+            self._replies.update(self._staged_replies)
+            self._staged_audit, self._staged_replies = [], {}
+
+    def drop_staged(self) -> None:
+        """Discard the changes that were staged since the last `keep_staged`. This does not undo SQL from `execute`."""
+        while self._undo_log:
+            dirty, state, event_count, has_changed_row = self._undo_log.pop()
+            # Changes are undone newest first, so this change's events are the last ones in the list.
+            del self._new_events[len(self._new_events) - len(dirty.events) + event_count :]
+            del dirty.events[event_count:]
+            if state is None:
+                del self._dirty_by_key[dirty.state.key]
+            else:
+                dirty.state, dirty.has_changed_row = state, has_changed_row
+        self._staged_requests, self._staged_audit, self._staged_replies = [], [], {}
+        self._staged_logs = ()
+
     def try_apply(self, key: int, command: Command) -> bool:
         """Apply a command to one run of many, and return whether that succeeded.
 
@@ -714,138 +678,22 @@ class Transaction(ABC):
         if not is_refusal(error):
             self.item_errors.append((problem, error))
 
-    def log(self, row: LogRow) -> None:
-        """Add a line to a run's log. The line is not staged, so `drop_staged` does not discard it."""
-        self._logs.append(row)
-
-    def set_request_message(self, request: RequestState, message: str | None) -> None:
-        """Stage a new `message` for a closed request.
-
-        The caller must also add an event or a log line, because a changed request alone does not count for `has_rows`.
-        """
-        self._staged_requests.append(request := request._replace(message=message))
-        if (dirty := self._dirty_by_key.get(request.run)) is not None:
-            # The run's state may hold its own copy of the request.
-            requests = tuple(request if other.key == request.key else other for other in dirty.state.requests)
-            self._stage(Decision(dirty.state.replace(requests=requests), []), dirty.state, may_skip_row=True)
-
-    def run(self, operation: Operation) -> None:
-        """Run an operation, and set its `result` or `error`. If it is rejected, discard its staged changes."""
-        operation.error = operation.result = None  # an earlier try of the batch may have set them
-        try:
-            operation.result = operation.run(self)
-            self.keep_staged()
-        except self.batch_errors:
-            raise
-        except Exception as error:  # noqa: BLE001 - one operation's error must not fail its whole batch
-            self.drop_staged()
-            operation.error = error
-
-    def run_grouped(self, operations: Iterable[Operation]) -> None:
-        """Do the work that operations have deferred by returning `Grouped`, and set their final outcomes."""
-        groups: dict[Callable[..., Any], list[Operation]] = {}
-        for operation in operations:
-            if type(operation.result) is Grouped:
-                groups.setdefault(operation.result.function, []).append(operation)
-        for function, group in groups.items() if groups else ():
-            call = FunctionOperation(lambda transaction: function(transaction, [each.result.item for each in group]))  # noqa: B023 - called now
-            self.run(call)
-            # If the function itself has raised, every operation of the group gets that error.
-            for member, outcome in zip(group, call.result or [call.error] * len(group), strict=True):
-                member.result, member.error = (None, outcome) if isinstance(outcome, Exception) else (outcome, None)
-
-    def keep_staged(self) -> None:
-        """Make the staged changes part of the transaction, so that `drop_staged` no longer discards them."""
-        self._undo_log.clear()
-        if self._staged_logs:
-            self._logs += self._staged_logs
-            self._staged_logs = ()
-        if self._staged_requests:
-            for request in self._staged_requests:
-                self._requests[request.key] = request
-            self._staged_requests = []
-        if self._staged_audit:
-            self._audit.extend(self._staged_audit)
-            self._replies.update(self._staged_replies)
-            self._staged_audit, self._staged_replies = [], {}
-
-    def drop_staged(self) -> None:
-        """Discard the changes that were staged since the last `keep_staged`. This does not undo SQL from `execute`."""
-        while self._undo_log:
-            dirty, state, event_count, is_rewritten = self._undo_log.pop()
-            # Changes are undone newest first, so this change's events are the last ones in the list.
-            del self._new_events[len(self._new_events) - len(dirty.events) + event_count :]
-            del dirty.events[event_count:]
-            if state is None:
-                del self._dirty_by_key[dirty.state.key]
-            else:
-                dirty.state, dirty.has_changed_row = state, is_rewritten
-        self._staged_requests, self._staged_audit, self._staged_replies = [], [], {}
-        self._staged_logs = ()
-
-    @property
-    def dirty_runs(self) -> Iterable[DirtyRun]:
-        """The runs that the transaction has changed so far."""
-        return self._dirty_by_key.values()
-
-    def dirty_runs_in_queues(self, *queues: str) -> list[DirtyRun]:
-        """Return the runs with changed rows that are or were in any of the given queues of limits."""
-        keys = {key: None for queue in queues for key in self._keys_by_queue.get(queue, ())}
-        return [self._dirty_by_key[key] for key in keys if key in self._dirty_by_key]
+    # --------------------------------------------------------------- committing
 
     def has_rows(self) -> bool:
         """Return whether there are events, log lines or audit records to write. No other change is written alone."""
         return bool(self._new_events or self._logs or self._audit)
 
-    # ------------------------------------------------------------- large values
+    @abstractmethod
+    def leave_tombstone(self, removed: int) -> None:
+        """Write an event that says that `removed` runs were deleted, so that other processes notice the deletion.
 
-    def _write_large_values(self) -> None:
-        """Store the large values and files of the new events and changed requests, and record which runs use them."""
-        texts = [(run, event.value) for run, event in self._new_events]
-        texts += [(request.run, request.answer) for request in self._requests.values()]
-        # The keys are (digest, run key). The data is None if the text only refers to a value that is already stored.
-        data_by_use = {
-            (large.digest, run): _attached_data(text) for run, text in texts if text and (large := large_value_in(text))
-        }
-        for request in self._requests.values():
-            if isinstance(request.payload, PayloadWithFiles):
-                data_by_use |= {(digest, request.run): data for digest, data in request.payload.contents.items()}
-        # Every process takes these locks in sorted order, which avoids deadlocks.
-        self.lock(*sorted({f"value {digest}" for digest, _ in data_by_use}))
-        self.prefetch("find_value", ((digest,) for (digest, _), data in data_by_use.items() if data is not None))
-        for digest, run in sorted(data_by_use):
-            self._add_use(run, digest, data_by_use[digest, run])
-
-    def use_value(self, holder: int, text: str) -> None:
-        """Store the large value in a record's text, if it has one, and keep it for as long as `holder` exists.
-
-        Other transactions that add or remove a use of the same value wait until this one ends.
+        The transaction must change nothing else.
         """
-        if (large := large_value_in(text)) is not None:
-            self._add_use(holder, large.digest, _attached_data(text))
 
-    def _add_use(self, holder: int, digest: str, data: bytes | None) -> None:
-        """Record that a holder uses a large value. Store `data` first, if it is given and not stored yet."""
-        self.lock(f"value {digest}")
-        self.expect_read("find_value", digest)
-        if data is not None and not self.rows("find_value", digest):
-            # Even empty data gets a part 0, which is the row that ``find_value`` looks for.
-            for number, start in enumerate(range(0, len(data) or 1, _PART_BYTES)):
-                self.execute("add_value", digest, number, data[start : start + _PART_BYTES])
-        self.execute("use_value", holder, digest)
-
-    def release_values_of(self, holders: Sequence[int]) -> None:
-        """Remove all uses of large values by the given holders, and delete the values that nobody else uses."""
-        self.prefetch("uses_of", ((holder,) for holder in holders))
-        uses = [(holder, digest) for holder in holders for (digest,) in self.rows("uses_of", holder)]
-        self.execute_many("delete_use", uses)
-        self.delete_unused_values({digest for _, digest in uses})
-
-    def delete_unused_values(self, digests: Iterable[str]) -> None:
-        """Delete each of the given large values that no longer has a holder."""
-        for digest in sorted(digests):
-            self.lock(f"value {digest}")
-            self.execute("delete_unused_value", digest)
+    @abstractmethod
+    def write(self) -> None:
+        """Send the kept changes to the database, without committing."""
 
     def _write_audit(self) -> ChainLink:
         """Append the audit records to the hash chain of the audit log, and return the chain's new end."""
@@ -865,7 +713,3 @@ class Transaction(ABC):
                 events = [*events, *(event for event in dirty.events if event.number > claimed.event)]
             runs.append((dirty.state, events))
         return runs
-
-    def dirty_states(self) -> Iterator[RunState]:
-        """Iterate over the current states of the runs that this transaction has changed."""
-        return map(attrgetter("state"), self._dirty_by_key.values())

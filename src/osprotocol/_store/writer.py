@@ -17,8 +17,9 @@ from typing import Any, TypeVar, cast
 
 from osprotocol._foundation.clock import loop_s
 from osprotocol._store.interface import CommitBatch, Store
+from osprotocol._store.operations import FunctionOperation, Grouped, Operation
 from osprotocol._store.thread import DatabaseThread
-from osprotocol._store.transaction import FunctionOperation, Grouped, Operation, Transaction
+from osprotocol._store.transaction import Transaction
 from osprotocol._tracing.error_log import ErrorLog, is_refusal
 from osprotocol.errors import EngineClosedError, WrongLoopError
 

@@ -22,7 +22,8 @@ from osprotocol._runtime.hosting.hosted import IdleChecks
 from osprotocol._runtime.stored.events import OUTCOME_EVENTS
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._store.interface import CommitBatch
-from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._store.operations import FunctionOperation, Operation
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
 from osprotocol.client import Client
 from osprotocol.errors import EngineClosedError, LimitExceededError, RunError

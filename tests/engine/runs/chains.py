@@ -16,7 +16,16 @@ import osprotocol
 from osprotocol import Context, Execution, task, workflow
 from osprotocol.testing.client import VirtualClient
 
-_PACKAGES = ("_engine/runs", "_lifecycle", "_runtime/replay", "_store/message", "_store/rows", "_store/transaction")
+_PACKAGES = (
+    "_engine/runs",
+    "_lifecycle",
+    "_runtime/replay",
+    "_store/message",
+    "_store/rows",
+    "_store/transaction",
+    "_store/operations",
+    "_store/large_values",
+)
 """Without those that also work as time passes."""
 _COUNTED = tuple(os.path.join(os.path.dirname(osprotocol.__file__), *name.split("/")) for name in _PACKAGES)
 

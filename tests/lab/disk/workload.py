@@ -31,8 +31,8 @@ from osprotocol._sqlite import database
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.interface import CommitBatch
+from osprotocol._store.operations import Operation
 from osprotocol._store.restore import mark_as_backup
-from osprotocol._store.transaction import Operation
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import RunError
 from tests.crash import scenarios

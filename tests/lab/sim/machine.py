@@ -16,8 +16,8 @@ from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.locks import PosixLocks
 from osprotocol._sqlite.store import SqliteStore
 from osprotocol._store.interface import CommitBatch
+from osprotocol._store.operations import Operation
 from osprotocol._store.thread import DatabaseThread
-from osprotocol._store.transaction import Operation
 
 if TYPE_CHECKING:
     from tests.lab.sim.node import Node

@@ -7,7 +7,8 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from osprotocol._store.interface import CommitBatch
-from osprotocol._store.transaction import Change, Operation
+from osprotocol._store.operations import Operation
+from osprotocol._store.transaction import Change
 from osprotocol.errors import FencedError
 from tests.crash.checks import problems_in
 from tests.lab.sim.account import NOTICED_US

@@ -15,6 +15,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.state import Decision, Event, RunState
 from osprotocol._store.consumers import active_consumers, has_unread_events
+from osprotocol._store.large_values import delete_unused_values
 from osprotocol._store.message_scope import MIN_RETENTION_US
 from osprotocol._store.published import PUBLISHED, published_events
 from osprotocol._store.rows import event_in_journal_row
@@ -116,7 +117,7 @@ def _forget_read_messages(transaction: Transaction, state: RunState) -> None:
     if transaction.try_execute(
         "forget_read_messages", state.key, transaction.now - MIN_RETENTION_US, own_topics_pattern
     ):
-        transaction.delete_unused_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
+        delete_unused_values(transaction, {digest for (digest,) in transaction.rows("delete_uses_of_messages")})
     transaction.execute("forget_taken", state.key)
 
 
@@ -131,7 +132,7 @@ def _release_unused_values(transaction: Transaction, key: int, unstored: list[Ev
     unused = unused.difference(*(digests_in(text) for (text,) in transaction.rows("payloads_with_files", key)))
     for digest in unused:
         transaction.execute("delete_use", key, digest)
-    transaction.delete_unused_values(unused)
+    delete_unused_values(transaction, unused)
 
 
 def first_input(transaction: Transaction, key: int, events: list[Event]) -> str | None:

@@ -30,6 +30,7 @@ from osprotocol._lifecycle.formats import STEP_LIMITS
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store import message_scope
 from osprotocol._store.interface import Store
+from osprotocol._store.large_values import release_values_of
 from osprotocol._store.tallies import count_deleted
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.transaction import REPLY_RETENTION_US, Transaction
@@ -208,7 +209,7 @@ def _delete_runs(transaction: Transaction, deleted: set[int]) -> None:
     transaction.execute_many("move_starts", sorted(heir_by_id.items()))
     for query in _ERASE_QUERIES:
         transaction.execute_many(query, sorted((run.id,) for run in runs))
-    transaction.release_values_of(keys)
+    release_values_of(transaction, keys)
     transaction.leave_tombstone(len(keys))
 
 

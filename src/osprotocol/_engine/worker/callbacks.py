@@ -37,8 +37,9 @@ from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
 from osprotocol._runtime.redacted_errors import redacted_copy
+from osprotocol._store.operations import Grouped
 from osprotocol._store.tallies import Tally, add_tallies
-from osprotocol._store.transaction import Change, Grouped, Transaction
+from osprotocol._store.transaction import Change, Transaction
 from osprotocol._text.alerts import log_redacted
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expand_placeholder, large_value_in, needs_loading, with_loaded_value

@@ -43,9 +43,10 @@ from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.peers import Peer, RunLoader, definitions_elsewhere, imported_definitions_in, is_selected
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._store.interface import CommitBatch
+from osprotocol._store.operations import FunctionOperation, Operation
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import ALL_ROWS
-from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, FunctionOperation, Operation, Transaction
+from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Transaction
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.json import digest, encode
 from osprotocol.errors import FencedError, OSProtocolError

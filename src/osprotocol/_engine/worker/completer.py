@@ -43,7 +43,8 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
 from osprotocol._runtime.signals import ChapterEnded, Unwind
 from osprotocol._store.decisions import note_unused
-from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Grouped, Operation, Transaction
+from osprotocol._store.operations import Grouped, Operation
+from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Transaction
 from osprotocol._text.excerpts import item_details, with_items
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import (

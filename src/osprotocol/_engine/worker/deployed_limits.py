@@ -22,8 +22,9 @@ from osprotocol._engine.runs.admission import LIMIT_SETTING_PREFIX, DeployedLimi
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import Quota, parse_policy
 from osprotocol._lifecycle.state import OWN_LIMIT
+from osprotocol._store.operations import FunctionOperation
 from osprotocol._store.reader import input_in, read_input
-from osprotocol._store.transaction import FunctionOperation, Transaction
+from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._values.json import decode_or, encode
 from osprotocol.errors import CorruptDatabaseError, RunNotFoundError

@@ -15,10 +15,11 @@ from typing import Any, NamedTuple
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import Clock
 from osprotocol._runtime.core.claim import Claim, StepRef
+from osprotocol._store.operations import FunctionOperation, Operation
 from osprotocol._store.reader import Reader
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.rows import LogRow
-from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._values.json import encode
 from osprotocol._values.problems import find_problem

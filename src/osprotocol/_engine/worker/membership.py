@@ -39,9 +39,10 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.peers import Definition, Peer, imported_definitions_in
 from osprotocol._store import expired_parts, restore
 from osprotocol._store.interface import Store
+from osprotocol._store.operations import FunctionOperation
 from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._store.transaction import FunctionOperation, Transaction
+from osprotocol._store.transaction import Transaction
 from osprotocol._store.worker_capacity import Usage, WorkerCapacity
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import is_outage

@@ -20,9 +20,10 @@ from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.attempt import Host
 from osprotocol._runtime.peers import declared_queues
+from osprotocol._store.operations import FunctionOperation, Operation
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import scalar
-from osprotocol._store.transaction import Change, FunctionOperation, Operation, Transaction
+from osprotocol._store.transaction import Change, Transaction
 from osprotocol.errors import EngineClosedError, StoreError
 
 _BATCH_SIZE = 250

@@ -22,7 +22,8 @@ from osprotocol._foundation.clock import US_PER_S, Clock
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.step_limits import DeclaredLimit, LimitedCall, StepSlot
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._store.operations import FunctionOperation, Operation
+from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol.errors import EngineClosedError, StoreError
 

@@ -21,7 +21,8 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.completion import cleanup_problem
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.state import RunState
-from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._store.operations import FunctionOperation, Operation
+from osprotocol._store.transaction import Transaction
 from osprotocol.errors import CorruptDatabaseError
 
 _MAX_BATCH_SIZE = 500

@@ -22,8 +22,9 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import tried_codes
 from osprotocol._runtime.calls.compare import INPUT_KEY
 from osprotocol._runtime.peers import STARVED, Definition, is_selected
+from osprotocol._store.operations import FunctionOperation, Operation
 from osprotocol._store.pauses import CONFIRMED_PAUSES_KEY
-from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.workflow import Workflow, known_workflows
 

@@ -50,8 +50,9 @@ from osprotocol._runtime.core.pools.threads import StepThreads
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store.interface import Store
+from osprotocol._store.operations import FunctionOperation, Operation
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._store.transaction import Change, FunctionOperation, Operation, Transaction
+from osprotocol._store.transaction import Change, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import describe
 from osprotocol.errors import StoreError, UnknownWorkflowError

@@ -29,10 +29,12 @@ from osprotocol._postgres.new_runs import prediction_guard, read_identity
 from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.reads.reader import with_requests
 from osprotocol._store.audit import ChainLink
+from osprotocol._store.large_values import write_large_values
+from osprotocol._store.operations import Operation, run_grouped, run_operation
 from osprotocol._store.owned_runs import OwnedRuns
 from osprotocol._store.reader import Need
 from osprotocol._store.rows import checksum, event_of_row
-from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Operation, Transaction
+from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Transaction
 from osprotocol._values.json import encode
 from osprotocol.errors import StoreError
 
@@ -152,7 +154,7 @@ class PostgresTransaction(Transaction):
         self._operation_count, pending, passes = len(operations), operations, 1
         while pending := self._run_pass(pending, may_postpone=passes < _MAX_PASSES):
             passes += 1
-        self.run_grouped(operations)
+        run_grouped(self, operations)
 
     def _run_pass(self, operations: list[Operation], *, may_postpone: bool) -> list[Operation]:
         """Run operations, and read ahead for the remaining ones when one has to wait for the server.
@@ -175,7 +177,7 @@ class PostgresTransaction(Transaction):
                 postponed.append(operation)
                 continue
             misses_before = reads.misses
-            self.run(operation)
+            run_operation(self, operation)
             reads.expected = []
             # Reading ahead may not help, so it is done only when the number of waits is a power of two.
             if (
@@ -486,7 +488,7 @@ class PostgresTransaction(Transaction):
     def write(self) -> None:
         """Write the large values and the audit records, which cannot be part of `last_statement`."""
         if self._has_large_values:
-            self._write_large_values()
+            write_large_values(self, self._new_events, self._requests.values())
         if self._audit:
             self.lock(_AUDIT_LOCK)
             self._last_audit = self._write_audit()

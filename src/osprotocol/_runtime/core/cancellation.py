@@ -36,7 +36,7 @@ from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.stored.events import CANCEL
 from osprotocol._runtime.stored.markers import Cleanup, FinishingStep
-from osprotocol._store.transaction import Operation
+from osprotocol._store.operations import Operation
 
 BRANCH_STOPPED_MESSAGE = "another branch has finished first or failed"
 """The message of the `CancelledError` that a branch receives when its group is stopped."""

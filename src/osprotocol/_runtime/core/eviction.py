@@ -24,7 +24,7 @@ from osprotocol._runtime.core.phases import Phase, Trigger
 from osprotocol._runtime.core.start_barrier import StartBarrier
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
-from osprotocol._store.transaction import Operation
+from osprotocol._store.operations import Operation
 
 
 class Eviction:

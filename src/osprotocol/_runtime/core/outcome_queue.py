@@ -24,7 +24,7 @@ from osprotocol._runtime.core.branches import Branch, BranchGroup, Wait
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.start_barrier import StartBarrier
 from osprotocol._runtime.signals import BranchStopped, Unwind
-from osprotocol._store.transaction import Operation
+from osprotocol._store.operations import Operation
 
 _MAX_BATCH_SIZE = 200
 """At most this many outcomes are recorded before they are delivered, because a late worker may find thousands."""

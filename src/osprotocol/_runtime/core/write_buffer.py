@@ -26,7 +26,8 @@ from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.events import LATE_RESULT, OUTCOME_EVENTS, POSTPONED
-from osprotocol._store.transaction import Operation, Transaction
+from osprotocol._store.operations import Operation
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.large import LARGE_BYTES, LoadedRecord, placeholder_for
 from osprotocol._values.type_metadata import has_metadata
 from osprotocol.errors import FencedError, StoreError

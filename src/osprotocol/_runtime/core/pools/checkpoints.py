@@ -16,7 +16,8 @@ from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.markers import WHOLE_RUN, SavesCheckpoints
 from osprotocol._store.checkpoints import CheckpointOwner, delete_checkpoints, put_checkpoints
-from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._store.operations import FunctionOperation, Operation
+from osprotocol._store.transaction import Transaction
 from osprotocol.errors import EngineClosedError
 
 

@@ -30,7 +30,8 @@ from osprotocol._runtime.core.journal import Journal
 from osprotocol._store import expired_parts, kept_parts
 from osprotocol._store.expired_parts import Deletion
 from osprotocol._store.kept_parts import NUMBERS_PER_CLAIM, Segment
-from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._store.operations import FunctionOperation, Operation
+from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import encode

@@ -47,7 +47,8 @@ from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.replay.interruptions import RunningCall, running_steps_digest
 from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._store import callback_urls
-from osprotocol._store.transaction import FunctionOperation, Transaction
+from osprotocol._store.operations import FunctionOperation
+from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import decode, encode

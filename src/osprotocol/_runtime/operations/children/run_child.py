@@ -54,8 +54,9 @@ from osprotocol._runtime.operations.store_reads import await_read, start_large_v
 from osprotocol._runtime.replay.records import PreviousRun, Recorded, is_terminal_outcome
 from osprotocol._runtime.retry_later import RequestedDelays
 from osprotocol._runtime.signals import BranchStopped
+from osprotocol._store.operations import Operation
 from osprotocol._store.reader import last_successor
-from osprotocol._store.transaction import Change, Operation, Transaction
+from osprotocol._store.transaction import Change, Transaction
 from osprotocol._text.excerpts import items_in
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import needs_loading, value_in, with_last_field

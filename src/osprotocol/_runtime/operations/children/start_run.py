@@ -20,7 +20,8 @@ from osprotocol._runtime.operations.matching.recorded_calls import check_recorde
 from osprotocol._runtime.operations.requests.uncertain_calls import ask_before_start
 from osprotocol._runtime.operations.requests.unread_rejections import settle_unread_rejections
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._store.transaction import Operation, Transaction
+from osprotocol._store.operations import Operation
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import FencedError, IdempotencyConflictError, _prices

@@ -30,7 +30,8 @@ from osprotocol._runtime.core.branches import Branch, StopWait, stack_of
 from osprotocol._runtime.core.diagnostics import UnreadRejection
 from osprotocol._runtime.stored.events import PATCH
 from osprotocol._runtime.stored.markers import QuestionedRejection
-from osprotocol._store.transaction import Operation, Transaction
+from osprotocol._store.operations import Operation
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.protocol._observers import is_unobserved, observer_by_id
 from osprotocol.protocol.request import Approval

@@ -22,7 +22,8 @@ from osprotocol._runtime.core.outcome_queue import Moment
 from osprotocol._runtime.operations.store_reads import await_read, start_read
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.interface import Reader
-from osprotocol._store.transaction import Change, Operation, Transaction
+from osprotocol._store.operations import Operation
+from osprotocol._store.transaction import Change, Transaction
 from osprotocol._values.json import decode
 from osprotocol.errors import (
     FencedError,

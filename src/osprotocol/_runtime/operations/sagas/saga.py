@@ -37,7 +37,8 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.stored.fingerprints import CallDetails, with_details
 from osprotocol._saga import Saga
-from osprotocol._store.transaction import Operation, Transaction
+from osprotocol._store.operations import Operation
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import InvalidOptionError
 from osprotocol.workflow import StepDefinition, step_definition

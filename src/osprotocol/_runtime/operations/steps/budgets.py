@@ -30,7 +30,8 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.store_reads import await_read
 from osprotocol._store.interface import Reader
-from osprotocol._store.transaction import Operation, Transaction
+from osprotocol._store.operations import Operation
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import BudgetExceededError, FencedError, StoreError
 

@@ -21,7 +21,7 @@ from osprotocol._runtime.hosting.hosted import hosting
 from osprotocol._runtime.operations.store_reads import read_large_value_now
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.markers import ToolCallRecord, ToolVerdict
-from osprotocol._store.transaction import Operation
+from osprotocol._store.operations import Operation
 from osprotocol._values.json import decode
 from osprotocol._values.large import expand_placeholder, needs_loading
 from osprotocol.workflow import OwnCode, running
