@@ -159,7 +159,7 @@ def _is_left_ready(client: VirtualClient, key: int) -> bool:
     finally:
         connection.close()
     worker: Any = getattr(client._engine, "worker", None)
-    return ready_at is not None and key not in worker.claimer.unusable_keys
+    return ready_at is not None and key not in worker.claimer.quarantine.unusable_keys
 
 
 def apsw_key(path: Path, run_id: str) -> int:

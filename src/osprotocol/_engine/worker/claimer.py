@@ -18,7 +18,6 @@ credit change only after the commit, in `on_started`, and until then a transacti
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Collection
 from functools import partial
 from math import inf
@@ -26,10 +25,11 @@ from typing import Any, NamedTuple
 
 from osprotocol._engine.runs import admission, new_code, overflow
 from osprotocol._engine.runs.compat import old_workers
-from osprotocol._engine.worker import deployed_limits
 from osprotocol._engine.worker.capacity import Capacity, Room, WorkflowGroup
+from osprotocol._engine.worker.claim_stages import is_other_version, record_claim, requeue_if_limited, short_journal
 from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, CrashSuspects
 from osprotocol._engine.worker.fair_share import FairShare
+from osprotocol._engine.worker.quarantine import Quarantine
 from osprotocol._engine.worker.queue_rotation import QueueRotation
 from osprotocol._engine.worker.ready_runs import Lanes, ReadyRunSearch, SearchResult, paused_workflows
 from osprotocol._engine.worker.warm_runs import WarmRuns
@@ -38,7 +38,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.holds import Hold, hold_reason_of
-from osprotocol._lifecycle.state import Decision, Event, RunState
+from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.peers import Peer, RunLoader, definitions_elsewhere, imported_definitions_in, is_selected
 from osprotocol._runtime.replay.reader import read_journal
@@ -46,10 +46,9 @@ from osprotocol._store.interface import CommitBatch
 from osprotocol._store.operations import FunctionOperation, Operation
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import ALL_ROWS
-from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Transaction
+from osprotocol._store.transaction import Transaction
 from osprotocol._tracing.provider import current_tracer
-from osprotocol._values.json import digest, encode
-from osprotocol.errors import FencedError, OSProtocolError
+from osprotocol.errors import FencedError
 from osprotocol.workflow import Workflow, known_workflows
 
 _RETRY_S = 0.2
@@ -72,45 +71,6 @@ class _SearchOutcome(NamedTuple):
     has_deferred: bool = False
 
 
-def _short_journal(transaction: Transaction, run: RunState) -> list[Event]:
-    """Return a run's validated journal, or an empty list if it is so long that it must be read after the commit."""
-    if run.event - run.chapter >= SHORT_JOURNAL_EVENTS:
-        return []
-    events = transaction.journal(run.key)
-    if "run.retrying" in [event.type for event in events]:
-        # Parsing raises if the journal is inconsistent, which only a retry's list of forgotten steps can make it.
-        read_journal(events)
-    return events
-
-
-def _requeue_if_limited(transaction: Transaction, key: int, workflow: Workflow[..., Any] | None) -> bool:
-    """Send a run back to its limit's queue if a changed limit or a rate requires it. Return whether that happened."""
-    if workflow is not None and deployed_limits.requeue_if_outdated(transaction, workflow, key):
-        return True
-    return admission.requeue_if_over_rate(transaction, key)
-
-
-def _is_other_version(run: RunState, workflow: Workflow[..., Any] | None) -> bool:
-    """Return whether a run has a version, and this process defines its workflow with a different one."""
-    return workflow is not None and run.version not in (None, workflow.version)
-
-
-def _record_claim(
-    transaction: Transaction, owner: int, run: RunState, workflow: Workflow[..., Any] | None, events: list[Event]
-) -> Decision:
-    """Apply the claim, and note in the run's log if the run moves to another version. `events` are its journal."""
-    if workflow is None:
-        return transaction.apply(run.key, c.Claim(owner))
-    decision = transaction.apply(
-        run.key, c.Claim(owner, workflow.code, workflow._source_version, workflow.options.timeout)
-    )
-    # Even if the run started with this version, an earlier claim may have moved it to another.
-    may_move_back = workflow.version and run.epoch
-    if may_move_back or _is_other_version(run, workflow):
-        new_code.log_version_change(transaction, decision.state, workflow.version, events)
-    return decision
-
-
 def _workflow_and_expiry(transaction: Transaction, key: int) -> tuple[str, int | None]:
     """Return the name of a run's workflow and the run's expiry, or placeholders if its row is damaged."""
     try:
@@ -130,7 +90,7 @@ class Claimer:
         selected: the only workflows to claim, together with the descendants of their runs; None for all workflows of
             the worker's queues.
         rotation: lets the worker's queues take turns; None to claim the oldest runs of all queues.
-        unusable_keys: the keys of runs that are too damaged even to be quarantined. Searches skip them.
+        quarantine: holds the damaged runs, and knows the ones that searches must skip.
         on_evicted: called on the event loop when a transaction finds that this worker was evicted.
         pauses: the paused queues and workflows, whose runs are not claimed.
         on_pauses_changed: called on the event loop when `pauses` was replaced.
@@ -150,7 +110,7 @@ class Claimer:
         self._max_batch_size = ALL_ROWS if host.store.is_local else max(concurrency // 2, _MIN_SERVER_BATCH)
         self.selected: frozenset[str] | None = None
         self.rotation: QueueRotation | None = None
-        self.unusable_keys: set[int] = set()
+        self.quarantine = Quarantine()
         self.on_evicted: Callable[[], None] = lambda: None
         self.pauses = Pauses()
         self.on_pauses_changed: Callable[[], None] = lambda: None
@@ -543,7 +503,7 @@ class Claimer:
         The run is not read, so a prediction is usable only if the claim does nothing but set the owner.
         """
         workflow = known_workflows().get(predicted.workflow)
-        if workflow is None or workflow.options.limit is not None or _is_other_version(predicted, workflow):
+        if workflow is None or workflow.options.limit is not None or is_other_version(predicted, workflow):
             return None
         queue = predicted.queue or workflow.queue
         if self.pauses or not self._serves(workflow.name, queue) or predicted.key in self._host.attempts:
@@ -635,13 +595,13 @@ class Claimer:
     def _search(self, transaction: Transaction, lanes: Lanes, deaths: range, limit: int) -> SearchResult:
         """Return the oldest ready runs in the lanes whose number of worker crashes is in `deaths`.
 
-        Runs are skipped if they have no room, are paused, were left to other workers, or are `unusable_keys`.
+        Runs are skipped if they have no room, are paused, were left to other workers, or are too damaged to quarantine.
         """
         for group in self._groups_without_room:
             lanes = lanes.without_workflows(group.workflows)
         if self.pauses:
             lanes = lanes.only_unpaused(transaction, self.pauses, self._paused_workflows.get(self.pauses.text))
-        skipped = [*self._host.skipped_event_by_run.copy(), *self.unusable_keys]
+        skipped = [*self._host.skipped_event_by_run.copy(), *self.quarantine.unusable_keys]
         search = ReadyRunSearch(lanes, self.selected, deaths, skipped, limit)
         if self.rotation is None:
             return search.run(transaction)
@@ -661,21 +621,21 @@ class Claimer:
             run = transaction.state(key)
             if self._set_aside_if_held(transaction, run) or old_workers.hold_overlooked_poison(transaction, run):
                 return
-            events = _short_journal(transaction, run)
+            events = short_journal(transaction, run)
             workflow = known_workflows().get(run.workflow)
             if self._is_for_other_code(transaction, run, workflow):
                 self._host.skipped_event_by_run[key] = run.event
                 return
-            if _requeue_if_limited(transaction, key, workflow):
+            if requeue_if_limited(transaction, key, workflow):
                 return
-            decision = _record_claim(transaction, owner, run, workflow, events)
+            decision = record_claim(transaction, owner, run, workflow, events)
         except FencedError:
             return
         except Exception as error:
             if transaction.fails_whole_batch(error):
                 raise
             transaction.drop_staged()
-            self.quarantine(transaction, key, str(error))
+            self.quarantine.hold(transaction, key, str(error))
             return
         transaction.keep_staged()
         transaction.claimed.append((decision.state, [*events, *decision.events]))
@@ -699,7 +659,7 @@ class Claimer:
 
     def _is_for_other_code(self, transaction: Transaction, run: RunState, workflow: Workflow[..., Any] | None) -> bool:
         """Return whether another worker has the run's own version, or the newer code for which the run was woken."""
-        if _is_other_version(run, workflow) and self._has_matching_worker(transaction, run):
+        if is_other_version(run, workflow) and self._has_matching_worker(transaction, run):
             return True
         if not self.other_source_versions or not run.wake:
             return False
@@ -717,36 +677,3 @@ class Claimer:
         if not any(definition.version == run.version for definition in definitions):
             return False
         return run.version not in read_journal(transaction.journal(run.key)).mismatched_codes
-
-    def quarantine(self, transaction: Transaction, key: int, problem: str) -> None:
-        """Hold a damaged run with an attention request. If even that fails, skip the run in all later searches."""
-        try:
-            self._open_attention(transaction, key, problem)
-        except (OSProtocolError, ValueError, KeyError, TypeError) as error:
-            transaction.drop_staged()
-            if key not in self.unusable_keys:
-                self.unusable_keys.add(key)
-                logging.getLogger("osprotocol").error("cannot execute the run in row %d: %s (%s)", key, problem, error)
-
-    def _open_attention(self, transaction: Transaction, key: int, problem: str) -> None:
-        """Open the attention request for a damaged run, or end the run if a person has answered it with a cancel."""
-        prompt = (
-            f"The journal of this run is damaged ({problem}), so the run was stopped, and no cleanup can run. "
-            f"Cancel it, or restore a backup."
-        )
-        payload, state = encode({"reason": "damaged"}), transaction.state(key)
-        if state.cancel == "asked":  # ``before_cancel`` cannot be called for this run, so the cancel goes ahead.
-            transaction.apply(key, c.Cancel(state.cancel_by or "", state.cancel_reason, True, following=True))
-        requests = [] if state.cancel == "none" else transaction.requests(key)
-        # A cancel has closed the earlier request about the damage. No cleanup can run, so the run ends at once.
-        if any(request.payload == payload and request.status == "cancelled" for request in requests):
-            transaction.apply(key, c.Cancel("damaged journal", graceful=False))
-            transaction.keep_staged()
-            return
-        transaction.apply(
-            key,
-            c.OpenRequest(
-                None, transaction.next_request_key(), "attention", None, prompt, payload, digest(prompt.encode())
-            ),
-        )
-        transaction.keep_staged()

@@ -197,7 +197,7 @@ class Worker:
 
     def quarantine(self, claimed: RunState, problem: str) -> None:
         """Release a claimed run whose journal is unusable, and open an attention request that holds the run."""
-        self.writer.execute_nowait(lambda transaction: self.claimer.quarantine(transaction, claimed.key, problem))
+        self.writer.execute_nowait(lambda transaction: self.claimer.quarantine.hold(transaction, claimed.key, problem))
         self.release_claim(claimed)
 
     def _start_attempt(self, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
