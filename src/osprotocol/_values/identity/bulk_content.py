@@ -119,7 +119,7 @@ class _ColumnReader:
         """Return the content of each value in a column.
 
         Raises:
-            IrregularError: a value cannot be read by columns, for example because it is not data, contains itself or is
+            NotColumnarError: a value cannot be read by columns, for example because it is not data, contains itself or is
                 very deeply nested.
         """
         if len(ancestor_ids[0]) + len(ancestor_ids) > limits.JSON_DEPTH:
@@ -150,7 +150,7 @@ class _ColumnReader:
             return self._read_sequences(values, paths, ancestor_ids, in_record)
         if (cls.__module__, cls.__name__) in NEWER_FIELDS:
             raise NotColumnarError
-        # This raises IrregularError for anything other than models and dataclasses.
+        # This raises NotColumnarError for anything other than models and dataclasses.
         table = columns.field_table(cls, values)
         if not table.has_text_keys:
             raise NotColumnarError

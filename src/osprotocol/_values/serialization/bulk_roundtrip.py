@@ -53,7 +53,7 @@ class ColumnComparer:
             depth: how deeply the values are nested.
 
         Raises:
-            IrregularError: a value comes back different, or has to be compared by the slow path.
+            NotColumnarError: a value comes back different, or has to be compared by the slow path.
         """
         types = list(map(type, values))
         if types != list(map(type, loaded)) or depth > limits.JSON_DEPTH:

@@ -88,7 +88,7 @@ def reply_whole_items(engine: Engine, items: Sequence[Holder], next_cursor: str 
 async def detail_of(engine: Engine, update: Update) -> bytes:
     """Return the JSON of a run's `RunDetail`. The result is sent as stored, so that no number changes.
 
-    For a result over WHOLE_BYTES, only the preview is sent.
+    For a result over MAX_INLINE_BYTES, only the preview is sent.
     """
     run, requests = update.read(), b",".join([json_with_notes(request) for request in update.requests()])
     result, large = b"null" if update.result is None else update.result.encode(), b"null"
