@@ -28,14 +28,16 @@ from osprotocol._engine.runs import creations, overflow, retention, retry_fork, 
 from osprotocol._engine.runs.request_files import read_file
 from osprotocol._engine.runs.spans import RunSpans
 from osprotocol._engine.runs.start import accept, accept_in_caller_transaction, accept_many
-from osprotocol._engine.views import events as listing
-from osprotocol._engine.views import failures as endings
-from osprotocol._engine.views import schedules as schedule_views
+from osprotocol._engine.scheduling import ScheduleActions
+from osprotocol._engine.views.event_stream import follow_events
+from osprotocol._engine.views.events import event_heads, events_after, log_lines, newest_events
+from osprotocol._engine.views.failures import read_failures, read_histogram
 from osprotocol._engine.views.large_values import read_chunks
 from osprotocol._engine.views.lists import RequestPage, RunPage
 from osprotocol._engine.views.lookup import RunFinder, find_key, find_request, find_run
 from osprotocol._engine.views.parts import PartsReader, RunFollower
 from osprotocol._engine.views.queues import read_queues
+from osprotocol._engine.views.schedules import all_schedules
 from osprotocol._engine.views.snapshots import StoredUpdate, read_update, wire_request, with_whole_value
 from osprotocol._engine.views.statistics import read_statistics
 from osprotocol._engine.views.steps import read_steps
@@ -55,7 +57,6 @@ from osprotocol._foundation.clock import Clock, SystemClock, to_datetime
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.ids import Ids, id_ending
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.votes import check_person
 from osprotocol._store import messages
@@ -81,14 +82,7 @@ from osprotocol.engine import (
     acting,
     operating_system_user,
 )
-from osprotocol.errors import (
-    EngineClosedError,
-    InvalidOptionError,
-    LimitExceededError,
-    OSProtocolError,
-    RunNotFoundError,
-    StoreError,
-)
+from osprotocol.errors import EngineClosedError, InvalidOptionError, LimitExceededError, OSProtocolError, StoreError
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder, whole_bytes
 from osprotocol.protocol._pruning import Removed
@@ -104,7 +98,6 @@ from osprotocol.protocol.statistics import Statistics
 from osprotocol.workflow import Workflow, find_workflow, known_workflows
 
 T = TypeVar("T")
-_EVENTS_PER_READ = 500
 _MAX_CACHED_KEYS = 1_000
 _STARTS_PER_COMMIT = 250
 
@@ -113,8 +106,21 @@ class EmbeddedEngine:
     """The engine of one client. Create it on the event loop that will use it, and then await `begin`.
 
     A function for `writer.execute` runs in the next commit, and may be called more than once. There, `force_sync` syncs
-    the commit even at durability ``normal``, `is_pure` allows dry runs, and `at_once` is called right after the commit.
-    The `needs` of a read are its queries, if known beforehand; giving them lets reads share a round trip.
+    the commit even at durability ``normal``, `is_pure` allows dry runs, and `on_durable` is called right after the
+    commit. The `needs` of a read are its queries, if known beforehand; giving them lets reads share a round trip.
+
+    Args:
+        path: the database file, for a backend that uses one.
+        backend: opens the store, and provides the threads and the notifications of commits.
+        durability: what a commit waits for: ``full``, ``normal`` or ``off``.
+        concurrency: how many runs the worker executes at once. Runs that wait for people or timers do not count.
+        threads: how many sync steps the worker executes at once; None for the default.
+        clock: the source of the time; None for the system's clock.
+        ids: the generator of ids; None for the default.
+        linger_ms: how long a waiting run stays claimed before it is parked.
+        grace_ms: how long running steps may continue when the worker stops.
+        vfs: the name of a SQLite virtual file system, for tests; None for the default.
+        queues: the queues whose runs the worker executes; None for all.
 
     Attributes:
         person: the operating system's user, who acts unless a server has set `acting`.
@@ -188,6 +194,9 @@ class EmbeddedEngine:
         )
         self.store.change_filter = self.router
         self._messenger = Messenger(self.store, self.readers, self.writer, self.router, self.clock, self._check_open)
+        self._schedule_actions = ScheduleActions(
+            self.worker, self.timers, self._check_open, is_worker=lambda: self._membership is not None
+        )
         self.database = Database(
             self.store,
             self.readers,
@@ -280,6 +289,7 @@ class EmbeddedEngine:
         return self._key_by_id.get(run_id) or (await self.find(run_id)).key
 
     def _check_open(self) -> None:
+        """Raise an error if the engine is closed, its store is unusable, or the caller is on another event loop."""
         if self._closed:
             raise EngineClosedError()
         self.store.check_usable()  # first, or a forked child would be reported as using the wrong event loop
@@ -444,41 +454,22 @@ class EmbeddedEngine:
 
     async def schedules(self) -> list[ScheduleInfo]:
         await self._yield_to_loop()
-        return await self.readers.read_small(partial(schedule_views.all_schedules, now=self.clock.now()), needs=())
+        return await self.readers.read_small(partial(all_schedules, now=self.clock.now()), needs=())
 
     async def set_schedule(self, schedule: NewSchedule, by: str | None) -> ScheduleInfo:
-        creations.report(self.writer, "schedule", schedule.name)
-        return await self._update_schedule(
-            partial(schedules.put, new=schedules.new_schedule(schedule, self.clock.now())), by
-        )
+        return await self._schedule_actions.put(schedule, by or self.person)
 
     async def change_schedule(self, name: str, action: ScheduleAction, by: str | None) -> ScheduleInfo:
-        return await self._update_schedule(partial(schedules.change, name=name, action=action), by)
-
-    async def _update_schedule(self, act: Callable[..., Schedule], by: str | None) -> ScheduleInfo:
-        saved = await self._write_schedule(act, by)
-        if self._membership is not None:
-            self.timers.wake_by(saved.next_at)
-        return await self.readers.read_small(
-            partial(schedule_views.schedule_info, schedule=saved, now=self.clock.now()), ()
-        )
+        return await self._schedule_actions.change(name, action, by or self.person)
 
     async def backfill(self, name: str, start: datetime, end: datetime, by: str | None) -> list[str]:
-        return await self._write_schedule(
-            partial(schedules.backfill, starts=self.worker.starts, name=name, start=start, end=end), by
-        )
+        return await self._schedule_actions.backfill(name, start, end, by or self.person)
 
     async def trigger(self, name: str, by: str | None) -> str:
-        return await self._write_schedule(partial(schedules.trigger, starts=self.worker.starts, name=name), by)
-
-    async def _write_schedule(self, act: Callable[..., T], by: str | None) -> T:
-        """Commit a person's action on a schedule."""
-        self._check_open()
-        actor, by = acting.get(), by or self.person
-        check_person(by)
-        return await self.writer.execute(partial(act, by=by, who=actor), force_sync=True, is_pure=True)
+        return await self._schedule_actions.trigger(name, by or self.person)
 
     async def _on_membership_check(self, is_oldest: bool) -> None:
+        """Do the periodic work of a worker: check for alerts, and look for the schedules of other processes."""
         await self.reporter.check(is_oldest=is_oldest)
         self._set_schedule_timer()
 
@@ -495,6 +486,7 @@ class EmbeddedEngine:
                 self.worker.claimer.on_peers_changed([])  # or it would leave runs to other workers for a while
 
     def _set_schedule_timer(self) -> None:
+        """On SQLite, make the timer loop wake up in time for the next tick of any schedule."""
         if self.store.path is not None:  # SQLite does not signal the schedules that other processes create
             self.timers.wake_by(schedules.next_due(self.store.loop_reader.rows, self.clock.now()))
 
@@ -536,6 +528,7 @@ class EmbeddedEngine:
         return await self._read_page(RequestPage(filter, limit, cursor, self.clock.now()))
 
     async def _read_page(self, page: RunPage | RequestPage) -> Page[Any]:
+        """Return a page of a list. Filling the page may take several reads."""
         self._check_open()
         while not await self.readers.read(page.read, page.needs if isinstance(page, RequestPage) else None):
             pass
@@ -552,7 +545,7 @@ class EmbeddedEngine:
         return [message for _id, _at, _level, message, *_ in reversed(rows)]
 
     async def logs(self, run_id: str, after: int, limit: int) -> list[LogLine]:
-        read = partial(listing.log_lines, after=after, limit=limit)
+        read = partial(log_lines, after=after, limit=limit)
         return await self._read_run(run_id, read, "logs_of_run", after, max(limit, 0))
 
     async def steps(self, run_id: str) -> list[StepRecord]:
@@ -562,38 +555,15 @@ class EmbeddedEngine:
             steps.add_running(step.facts)
         return steps.to_list()
 
-    async def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
-        key = None if run_id is None else (await self.find(run_id)).key
-        cursor = listing.EventCursor(key, after)
-        committed = asyncio.Event()
-        unsubscribe = self.router.subscribe(committed)
-        try:
-            while True:
-                committed.clear()
-                events = await self.readers.read_small(partial(cursor.read, limit=_EVENTS_PER_READ), needs=())
-                for event in events:
-                    yield event
-                if len(events) == _EVENTS_PER_READ:
-                    await asyncio.sleep(0)  # or reading a long history would block the event loop
-                if key is not None and not events:
-                    state = await self.readers.read_small(lambda reader: reader.load(key), needs=())
-                    if state is None:
-                        raise RunNotFoundError(run_id or "")
-                    if state.is_final and cursor.after >= state.event:
-                        return
-                if not events:
-                    await committed.wait()
-                    if self._closed:
-                        raise EngineClosedError()
-        finally:
-            unsubscribe()
+    def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
+        return follow_events(self.readers, run_id, after, self.find, self.router.subscribe, lambda: self._closed)
 
     async def read_events(self, run_id: str | None, after: int, limit: int) -> list[Event]:
         def read(reader: Reader, key: int | None = None) -> list[Event]:
             id_by_key = {} if key is None or run_id is None or self._key_by_id.get(run_id) != key else {key: run_id}
             if limit < 0:
-                return listing.newest_events(reader, key, -limit)
-            return listing.events_after(reader, key, after, limit, id_by_key)
+                return newest_events(reader, key, -limit)
+            return events_after(reader, key, after, limit, id_by_key)
 
         self._check_open()
         if run_id is None:
@@ -601,7 +571,7 @@ class EmbeddedEngine:
         return await self._read_run(run_id, read, "events_of_run", after, max(limit, 0))
 
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
-        read = partial(listing.event_heads, after=after, limit=limit)
+        read = partial(event_heads, after=after, limit=limit)
         return await self._read_run(run_id, read, "heads_of_run", after, limit)
 
     async def parts(self, run_id: str) -> AsyncIterator[Part]:
@@ -657,6 +627,7 @@ class EmbeddedEngine:
         return Removed(runs=prune.removed, remaining=await self.readers.read(prune.remaining))
 
     async def _prune(self, older_than: datetime | timedelta, only: Filter, **options: bool) -> Prune:
+        """Delete old runs, reclaim their space, and return the finished `Prune`. `options` are for `Prune.run`."""
         self._check_open()
         if isinstance(older_than, timedelta):
             older_than = to_datetime(self.clock.now()) - older_than
@@ -675,6 +646,7 @@ class EmbeddedEngine:
         return self._catalog().describe_all()
 
     def _catalog(self) -> Catalog:
+        """Return the catalog of the worker's selected workflows, or of all known ones if none are selected."""
         return Catalog(self.worker.claimer.selected or known_workflows(), lambda name: find_workflow(name).info)
 
     async def queues(self) -> list[QueueHealth]:
@@ -687,12 +659,13 @@ class EmbeddedEngine:
         return await self.readers.read(partial(read_statistics, now=self.clock.now()))
 
     async def failures(self, filter: Filter, columns: int) -> Failures:
-        return await self._aggregate(endings.read_failures, filter, columns)
+        return await self._aggregate(read_failures, filter, columns)
 
     async def histogram(self, filter: Filter, columns: int) -> Histogram:
-        return await self._aggregate(endings.read_histogram, filter, columns)
+        return await self._aggregate(read_histogram, filter, columns)
 
     async def _aggregate(self, aggregate: Callable[..., T], filter: Filter, columns: int) -> T:
+        """Read an aggregate of the runs that match a filter, with the time divided into `columns` intervals."""
         self._check_open()
         dialect, now = self.store.dialect, self.clock.now()
         return await self.readers.read(lambda reader: aggregate(reader, filter, columns, dialect, now))

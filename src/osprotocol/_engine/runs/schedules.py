@@ -5,8 +5,8 @@ one run, because the run's id derives from the tick, and is committed together w
 schedule's lock. The *overlap* rule (``skip``, ``cancel`` or ``allow``) says what happens if an earlier run has not
 ended. The pure rules are in `_lifecycle/schedules.py`, which this file imports as `schedules`.
 
-In the functions for a person's actions, `by` is the person's name, and `who` is the user for whom a server acts, which
-takes precedence. A `period` describes the last restore from a backup. A tick that was due before the restore may
+In the functions for a person's actions, `by` is the person's name, and `actor` is the user for whom a server acts,
+which takes precedence. A `period` describes the last restore from a backup. A tick that was due before the restore may
 already have run, so its run is held for a person's decision.
 """
 
@@ -266,27 +266,27 @@ def _stored_options(options: RunOptions) -> str:
     return encode(stored.to_wire())
 
 
-def put(transaction: Transaction, new: Schedule, by: str, who: Acting | None) -> Schedule:
+def put(transaction: Transaction, new: Schedule, by: str, actor: Acting | None) -> Schedule:
     """Create a schedule or replace the schedule of that name, and return it as it is stored."""
-    transaction.check_reply_key(who)
+    transaction.check_reply_key(actor)
     transaction.lock(f"schedule {new.name}")
     rows = transaction.rows("find_schedule", new.name)
-    new = new._replace(set_by=by if who is None else who.person)
+    new = new._replace(set_by=by if actor is None else actor.person)
     schedule = schedules.replace(Schedule._make(rows[0]) if rows else None, new, transaction.now)
     transaction.execute("put_schedule", *schedule.row)
     transaction.audit(
-        "schedule.set", who, None, {"schedule": new.name, "workflow": new.workflow, "rule": new.rule}, by=by
+        "schedule.set", actor, None, {"schedule": new.name, "workflow": new.workflow, "rule": new.rule}, by=by
     )
     return schedule
 
 
-def change(transaction: Transaction, name: str, action: str, by: str, who: Acting | None) -> Schedule:
+def change(transaction: Transaction, name: str, action: str, by: str, actor: Acting | None) -> Schedule:
     """Apply the `action` ``pause``, ``resume`` or ``delete`` to a schedule, and return the schedule.
 
     Raises:
         ScheduleNotFoundError: there is no schedule of that name.
     """
-    transaction.check_reply_key(who)
+    transaction.check_reply_key(actor)
     transaction.lock(f"schedule {name}")
     schedule = _find(transaction, name)
     if action == "delete":
@@ -298,7 +298,7 @@ def change(transaction: Transaction, name: str, action: str, by: str, who: Actin
         }
         schedule = actions[action]()
         transaction.execute("put_schedule", *schedule.row)
-    transaction.audit(f"schedule.{action}", who, None, {"schedule": name}, by=by)
+    transaction.audit(f"schedule.{action}", actor, None, {"schedule": name}, by=by)
     return schedule
 
 
@@ -309,7 +309,7 @@ def backfill(
     start: datetime,
     end: datetime,
     by: str,
-    who: Acting | None,
+    actor: Acting | None,
 ) -> list[str]:
     """Start the runs of the past ticks from `start` to `end`, both included, that have never had a run.
 
@@ -320,15 +320,15 @@ def backfill(
         ScheduleNotFoundError: there is no schedule of that name.
         LimitExceededError: the period has too many ticks.
     """
-    transaction.check_reply_key(who)
+    transaction.check_reply_key(actor)
     transaction.lock(f"schedule {name}")
     schedule, end = _find(transaction, name), min(end, to_datetime(transaction.now))
     ticks = list(islice(ticks_between(schedule.timing, start, end), limits.BACKFILLED_RUNS + 1)) if start <= end else []
     if len(ticks) > limits.BACKFILLED_RUNS:
         subject = f"runs of schedule {name} in this period"
         raise LimitExceededError(subject, len(ticks), "BACKFILLED_RUNS", limits.BACKFILLED_RUNS)
-    transaction.audit("schedule.backfill", who, None, {"schedule": name, "runs": len(ticks)}, by=by)
-    starter = by if who is None else who.person
+    transaction.audit("schedule.backfill", actor, None, {"schedule": name, "runs": len(ticks)}, by=by)
+    starter = by if actor is None else actor.person
     deleted = deleted_ticks.find_deleted(transaction, name, ticks)
     ids, staged, period = [], _staged_runs_by_schedule(transaction).get(name, []), restored_period(transaction)
     transaction.prefetch("load_run_by_id", ((Tick(name, tick).run_id,) for tick in ticks))
@@ -360,14 +360,14 @@ def _with_backfill_limit(schedule: Schedule, start: c.Start) -> c.Start:
     return start._replace(line=encode([f"backfill of {schedule.name}", None]), policy=policy, limit_source=OWN_LIMIT)
 
 
-def trigger(transaction: Transaction, starts: StartCommands, name: str, by: str, who: Acting | None) -> str:
+def trigger(transaction: Transaction, starts: StartCommands, name: str, by: str, actor: Acting | None) -> str:
     """Start one run as if the schedule were due now, even if it is paused, and return the run's id.
 
     Raises:
         ScheduleNotFoundError: there is no schedule of that name.
         InvalidTransitionError: the overlap rule is ``skip``, and a run of the schedule has not ended.
     """
-    transaction.check_reply_key(who)
+    transaction.check_reply_key(actor)
     transaction.lock(f"schedule {name}")
     transaction.expect_read("unfinished_scheduled_runs", name)
     schedule, staged = _find(transaction, name), _staged_runs_by_schedule(transaction).get(name, [])
@@ -383,8 +383,8 @@ def trigger(transaction: Transaction, starts: StartCommands, name: str, by: str,
     # Build the start first. It can raise, and an error would not take back the cancels.
     start = _start_command(starts, schedule, tick.at)
     _cancel(transaction, schedule, overlapped)
-    transaction.audit("schedule.trigger", who, start.id, {"schedule": name}, by=by)
-    starter = by if who is None else who.person
+    transaction.audit("schedule.trigger", actor, start.id, {"schedule": name}, by=by)
+    starter = by if actor is None else actor.person
     transaction.apply(None, start._replace(policy=with_starters(start.policy, (starter,))))
     transaction.execute("put_schedule", *schedule._replace(run=start.id, skipped_in_a_row=0, error=None).row)
     return start.id
