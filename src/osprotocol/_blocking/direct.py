@@ -35,7 +35,7 @@ from osprotocol.workflow import Workflow
 
 if TYPE_CHECKING:
     from osprotocol._engine.engine import EmbeddedEngine
-    from osprotocol._postgres.store import PostgresStore as PostgresStore
+    from osprotocol._postgres.store import PostgresStore
 
 T = TypeVar("T")
 _QUICK_S: Final = 1.0

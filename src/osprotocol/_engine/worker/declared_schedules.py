@@ -14,6 +14,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from osprotocol._engine.runs import schedules
+from osprotocol._engine.worker.newest_code import newest_live_declaration
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle.schedules import DECLARED, Schedule
 from osprotocol._runtime.peers import Definition, imported_definitions_in
@@ -96,14 +97,11 @@ def _newest_rule(workers: list[tuple[bool, dict[str, Definition]]], workflow: st
 
     `workers` has whether each worker is alive, and its definitions. It includes ended workers, in the order of joining.
     """
-    is_alive_by_version: dict[tuple[str, tuple[str, ...]], bool] = {}
-    for is_alive, definitions in workers:
-        definition = definitions.get(workflow)
-        if definition is not None and definition.schedule is not None:
-            version = definition.code, tuple(definition.schedule)
-            # An update keeps a key's place in the dict, so the versions stay in the order of their first workers.
-            is_alive_by_version[version] = is_alive_by_version.get(version, False) or is_alive
-    return next((rule for (_, rule), is_alive in reversed(is_alive_by_version.items()) if is_alive), None)
+    return newest_live_declaration(
+        (definition.code, tuple(definition.schedule), is_alive)
+        for is_alive, definitions in workers
+        if (definition := definitions.get(workflow)) is not None and definition.schedule is not None
+    )
 
 
 def _store_if_changed(transaction: Transaction, name: str, rule: Sequence[str], stored: Schedule | None) -> bool:

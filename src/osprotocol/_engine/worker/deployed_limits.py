@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._engine.runs import admission, overflow
 from osprotocol._engine.runs.admission import LIMIT_SETTING_PREFIX, DeployedLimit
+from osprotocol._engine.worker.newest_code import newest_live_declaration
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import Quota, parse_policy
 from osprotocol._lifecycle.state import OWN_LIMIT
@@ -158,13 +159,11 @@ def _newest_limit(workers: list[_WorkerLimits], workflow: str) -> str | None:
 
     `workers` must be in the order of joining. Code without a limit yields the JSON ``null``.
     """
-    is_alive_by_version: dict[tuple[str, str], bool] = {}
-    for worker in workers:
-        if workflow in worker.code_by_workflow:
-            version = encode(worker.code_by_workflow[workflow]), encode(worker.limit_by_workflow.get(workflow))
-            # An update keeps a key's place in the dict, so the versions stay in the order of their first workers.
-            is_alive_by_version[version] = is_alive_by_version.get(version, False) or worker.status == "alive"
-    return next((limit for (_, limit), is_alive in reversed(is_alive_by_version.items()) if is_alive), None)
+    return newest_live_declaration(
+        (encode(code_by_workflow[workflow]), encode(limit_by_workflow.get(workflow)), status == "alive")
+        for status, code_by_workflow, limit_by_workflow in workers
+        if workflow in code_by_workflow
+    )
 
 
 def _is_deployed(transaction: Transaction, workflow: Workflow[..., Any]) -> bool:
