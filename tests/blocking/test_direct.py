@@ -110,7 +110,7 @@ def test_a_dropped_handle_does_not_make_the_store_listen(engine, monkeypatch):
 
 
 def test_a_start_that_closing_overtakes_connects_again(engine, monkeypatch):
-    before_next(monkeypatch, engine.writer.thread, "call", background.close_clients)
+    before_next(monkeypatch, engine.writer.thread, "call_and_wait", background.close_clients)
     assert [osprotocol.start(doubled, 1)] == ids()
 
 
@@ -165,7 +165,7 @@ def test_the_starts_that_arrive_meanwhile_share_commits(engine, monkeypatch):
 
 
 def test_a_signal_handler_may_start_a_run_during_a_start(engine, monkeypatch):
-    before_next(monkeypatch, engine.writer.thread, "call", lambda: osprotocol.start(doubled, 2))
+    before_next(monkeypatch, engine.writer.thread, "call_and_wait", lambda: osprotocol.start(doubled, 2))
     osprotocol.start(doubled, 1)
     assert len(ids()) == 2
 

@@ -67,7 +67,7 @@ async def test_the_function_of_a_step_has_the_origin_that_releases_have_stored()
 def test_no_operation_returns_a_part_of_the_runtime() -> None:
     tree = ast.parse(inspect.getsource(adapters))
     imports = [node for node in tree.body if isinstance(node, ast.ImportFrom) and "._runtime." in node.module]
-    internal = {alias.name for node in imports for alias in node.names} - {"Variables"}  # plain data
+    internal = {alias.name for node in imports for alias in node.names} - {"CallbackVariables"}  # plain data
     for node in ast.walk(tree):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and not node.name.startswith("_"):
             assert internal.isdisjoint(re.findall(r"\w+", ast.unparse(node.returns))), node.name

@@ -98,7 +98,7 @@ class Prune:
                     retention.prune, keys=keys[offset : offset + _BATCH_SIZE], before=from_datetime(self._before)
                 )
                 removed, kept_reason_by_key = await writer.execute(
-                    partial(prune_batch, who=self._actor), force_sync=True
+                    partial(prune_batch, actor=self._actor), force_sync=True
                 )
                 self.removed += removed
                 self._reason_by_key |= kept_reason_by_key

@@ -23,9 +23,7 @@ def pay(account: str, cents: int) -> int:
 def caller_of(*records, code="old"):
     workflow = SimpleNamespace(function=pay, code=code, _source_version=code, version=None, _is_task=False)
     history, hosting = read_journal(events_of(*records)), ContextVar("hosting", default=None)
-    return Caller(
-        workflow, "run", history, ReplayCursor(history), SimpleNamespace(last_seen_event=0), copy_context(), hosting
-    )
+    return Caller(workflow, "run", history, ReplayCursor(history), SimpleNamespace(seen=0), copy_context(), hosting)
 
 
 def payment(caller, position="1", cents=5):
