@@ -103,7 +103,7 @@ class Parameters:
 
     @cached_property
     def are_plain_json(self) -> bool:
-        """Whether an input without an annex loads as new objects of JSON's own classes, and runs no user code."""
+        """Whether an input without type metadata loads as new objects of JSON's own classes, and runs no user code."""
         if not SCALARS.issuperset(map(type, self._defaults.values())):
             return False
         schema = self._codec.prepare().schema
@@ -240,7 +240,7 @@ class Parameters:
         return True
 
     def dump_given(self, value: Any) -> bytes:
-        """Return the JSON of the arguments that `read` returns. A value with an annex was written by a client's `dump`.
+        """Return the JSON of the arguments from `read`. A client's `dump` wrote any value with type metadata.
 
         Raises:
             InvalidValueError: the value does not match the parameters.
@@ -264,7 +264,7 @@ class Parameters:
         """Return whether a stored input equals that of a new call, when the current types load both.
 
         With `as_written`, equal values with different JSON differ, such as 1 and 1.0; the order of sets and keys does
-        not count. With `exactly`, their annexes must match too. Earlier releases wrote none.
+        not count. With `exactly`, their type metadata must match too. Earlier releases wrote none.
 
         Raises:
             InvalidValueError: the stored input does not match the current types.

@@ -17,7 +17,7 @@ from osprotocol._foundation.ids import Ids
 from osprotocol._foundation.version import __version__
 from osprotocol._http.address import Address, Token
 from osprotocol._http.problems import error_of
-from osprotocol._http.updates import ANNEX, as_promised
+from osprotocol._http.updates import METADATA_KEY, as_promised
 from osprotocol._tracing.contexts import to_headers
 from osprotocol._tracing.provider import caller_context
 from osprotocol._values.json import digest, encode
@@ -135,7 +135,7 @@ class Calls:
         return await self._call("GET", path, query=chosen, again=patient)
 
     async def download(self, path: str, stored_digest: str) -> bytes:
-        """The JSON and annex of the large value that is at a path.
+        """The JSON and type metadata of the large value that is at a path.
 
         Raises:
             UnreachableError: nobody answers. Any error of ours: what the server answered.
@@ -145,7 +145,7 @@ class Calls:
         if self.takes_notes and digest(data) != stored_digest:
             with _unless_notes_are_unknown(), as_promised():
                 found = await self.get(path, {NOTES: "true"})
-                return f"{encode(found['value'])}{found.get(ANNEX, '')}".encode()
+                return f"{encode(found['value'])}{found.get(METADATA_KEY, '')}".encode()
         return data
 
     async def download_file(self, path: str) -> bytes:
@@ -281,15 +281,15 @@ class Calls:
         return content
 
     def _keep_annex(self, body: bytes, content: dict[str, Any]) -> None:
-        """Put the annex of the one value that a response may have under `ANNEX`."""
+        """Put the type metadata of the one value that a response may have under `METADATA_KEY`."""
         try:
             with as_promised():
-                annexes = metadata_in(body, without_named_notes(content))
+                metadata_by_pointer = metadata_in(body, without_named_notes(content))
         except InvalidValueError as error:  # not the fault of anything that the caller gave
             raise EngineError(self.address.url, f"in the response, {error}") from None
-        # Earlier servers have the annex of a state or a gate only after the whole body.
-        if metadata := next(iter(annexes.values()), metadata_of(body)):
-            content[ANNEX] = metadata
+        # Earlier servers have the type metadata of a state or a gate only after the whole body.
+        if metadata := next(iter(metadata_by_pointer.values()), metadata_of(body)):
+            content[METADATA_KEY] = metadata
 
     @asynccontextmanager
     async def stream(self, path: str, headers: Mapping[str, str]) -> AsyncIterator[AsyncIterable[ServerSentEvent]]:

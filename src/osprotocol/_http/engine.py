@@ -24,7 +24,7 @@ from osprotocol._http.calls import Calls
 from osprotocol._http.logs import RecentLogs
 from osprotocol._http.parts import parts_of, stream_of
 from osprotocol._http.stream import Stream
-from osprotocol._http.updates import ANNEX, ReceivedUpdate, as_promised, load, load_request
+from osprotocol._http.updates import METADATA_KEY, ReceivedUpdate, as_promised, load, load_request
 from osprotocol._http.watches import Watches
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.votes import check_person, identity
@@ -333,12 +333,12 @@ class HttpEngine:
                     raise
                 continue  # `post` has paused, and the call's id makes it safe to repeat
             if not found["pending"]:
-                return f"{encode(found['result'])}{found.get(ANNEX, '')}".encode()
+                return f"{encode(found['result'])}{found.get(METADATA_KEY, '')}".encode()
 
     @_asking
     async def state(self, run_id: str) -> bytes:
         found = await self.calls.get(bodies.run_path(run_id, "/state"))
-        return f"{encode(found['state'])}{found.get(ANNEX, '')}".encode()
+        return f"{encode(found['state'])}{found.get(METADATA_KEY, '')}".encode()
 
     @_asking
     async def schedules(self) -> list[ScheduleInfo]:
@@ -391,7 +391,7 @@ class HttpEngine:
     async def find_request(self, request_id: str) -> Request:
         found = await self.calls.get(bodies.request_path(request_id))
         request = load_request(found)
-        request._annex = found.get(ANNEX, "")
+        request._annex = found.get(METADATA_KEY, "")
         return request
 
     def recent_logs(self, run_id: str) -> list[str]:

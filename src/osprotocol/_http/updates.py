@@ -23,8 +23,8 @@ from osprotocol.protocol.snapshot import RunSnapshot
 
 W = TypeVar("W", bound=Wire)
 
-ANNEX = " annex"
-"""The key under which a parsed response has the annex of its result or answer, which parsing drops."""
+METADATA_KEY = " annex"
+"""The key under which a parsed response has the type metadata of its result or answer, which parsing drops."""
 _UNKNOWN_FIELD = ("extra_forbidden", "unexpected_keyword_argument")
 
 
@@ -60,7 +60,7 @@ class ReceivedUpdate(Update):
             self.run_id, self.event, self.status = run_id, event, RunStatus(detail["status"])
             self.result, large = None, detail.get("large")
             if self.status is RunStatus.COMPLETED and not detail.get("damaged"):
-                self.result = encode(detail.get("result")) + detail.get(ANNEX, "")
+                self.result = encode(detail.get("result")) + detail.get(METADATA_KEY, "")
                 if large is not None:
                     self.result = _large_result(large["digest"], large["size"], self.result.encode())
 

@@ -56,7 +56,7 @@ class Wire(BaseModel):
     """Of the stored values that it shows, for their secrets. Copies keep them; JSON and `==` ignore them."""
 
     def _with_annex_of(self, text: str | bytes | None) -> Self:
-        """Give a new model the annex of a stored value, or of a record's last field, and return that model."""
+        """Give a new model the type metadata of a stored value, or of a record's last field, and return that model."""
         if metadata := metadata_of(text.removesuffix("}") if isinstance(text, str) else text):
             vars(self)["_annexes"] = (*self._annexes, metadata)
         return self

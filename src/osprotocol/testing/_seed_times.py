@@ -79,6 +79,6 @@ def _with_shifted_pause(value: str, by_us: int) -> str:
 
 
 def _shifted_in(text: str, instants: Iterable[int | None], by_us: int) -> str:
-    """Replace some numbers in stored JSON. Encoding it again could lose its annex."""
+    """Replace some numbers in stored JSON. Encoding it again could lose its type metadata."""
     shifted = {str(instant): str(instant + by_us) for instant in instants if instant}
     return re.sub(r"\d+", lambda found: shifted.get(found[0], found[0]), text)

@@ -21,7 +21,8 @@ BUGS = (
         "a bulk cancel reaches children first",
         "their parents run the failure path and complete",
         "_engine/bulk.py",
-        "members = [member._replace(selected_ancestor_ids=selected_lineage(member.run.parent_id)) for member in members]",
+        "members = [member._replace(selected_ancestor_ids=selected_lineage(member.run.parent_id)) "
+        "for member in members]",
         "pass",
         _CROSSINGS,
         r"reached a child before its parent",

@@ -119,8 +119,8 @@ class _ColumnReader:
         """Return the content of each value in a column.
 
         Raises:
-            NotColumnarError: a value cannot be read by columns, for example because it is not data, contains itself or is
-                very deeply nested.
+            NotColumnarError: a value cannot be read by columns, for example because it is not data, contains itself or
+                is very deeply nested.
         """
         if len(ancestor_ids[0]) + len(ancestor_ids) > limits.JSON_DEPTH:
             raise NotColumnarError

@@ -150,20 +150,21 @@ def json_body(model: type[B], *, optional: bool = False) -> Any:
 
 
 def _with_annexes(body: B, raw: bytes) -> B:
-    """Wrap a body's values in `ValueWithMetadata` where a Python client sent an annex, in `notes` or as whitespace."""
+    """Wrap a body's values in `ValueWithMetadata` where a client sent type metadata, in `notes` or as whitespace."""
     fields = vars(body)
     if NOTES not in fields:
         return body  # it holds no value
-    annexes = metadata_in(raw, fields)
-    if not annexes:
+    metadata_by_pointer = metadata_in(raw, fields)
+    if not metadata_by_pointer:
         return body
     if LIST_FIELD in fields:
         items = enumerate(fields[LIST_FIELD])
-        annexed = tuple(
-            ValueWithMetadata(item, annexes.get(f"/{LIST_FIELD}/{position}", "")) for position, item in items
+        wrapped_items = tuple(
+            ValueWithMetadata(item, metadata_by_pointer.get(f"/{LIST_FIELD}/{position}", ""))
+            for position, item in items
         )
-        return body.model_copy(update={LIST_FIELD: annexed})
-    [(pointer, metadata)] = annexes.items()  # any other body holds one value
+        return body.model_copy(update={LIST_FIELD: wrapped_items})
+    [(pointer, metadata)] = metadata_by_pointer.items()  # any other body holds one value
     name = pointer.removeprefix("/")
     return body if fields[name] is None else body.model_copy(update={name: ValueWithMetadata(fields[name], metadata)})
 
