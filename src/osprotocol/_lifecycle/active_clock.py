@@ -49,6 +49,7 @@ def update_active_clock(state: RunState, before: RunState | None, status: RunSta
         and state.attempt_at is not None
         # A run that is woken and has no owner is waiting for a worker.
         and not (state.owner is None and state.wake)
+        # A parked parent whose children are all paused is waiting for a person.
         and not (state.owner is None and state.children_paused_at)
         and state.pause_settled_at is None
     )
@@ -57,7 +58,8 @@ def update_active_clock(state: RunState, before: RunState | None, status: RunSta
             state.active_since = now
     elif should_run:
         return
-    # This inlines `stop_active_clock` for speed, since every run ends here.
+    # This inlines `stop_active_clock` for speed, since every run ends here. No periods need to be stored: the default
+    # policy has no timeout, and the time of an ended run is never corrected.
     elif state.policy == "{}" or state.ended_at is not None:
         state.active_us += max(0, now - state.active_since)
         state.active_since = None

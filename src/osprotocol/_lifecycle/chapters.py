@@ -11,7 +11,7 @@ from osprotocol._lifecycle.commands import CarryOver, ContinueWith, ReuseRequest
 from osprotocol._lifecycle.open_request import request_event_data
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import Transition
-from osprotocol._tracing.contexts import after
+from osprotocol._tracing.contexts import after as next_trace_context
 from osprotocol.errors import RequestNotFoundError
 
 CONTINUED = "run.continued"
@@ -47,7 +47,7 @@ def continue_with(transition: Transition, command: ContinueWith) -> None:
         timed_out=False,
         deaths=0,
         retrying=None,
-        trace_context=after(transition.state.trace_context),
+        trace_context=next_trace_context(transition.state.trace_context),
         owner=None,
         executing=False,
         wake_at=None,

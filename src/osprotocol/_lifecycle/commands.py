@@ -1,5 +1,8 @@
 """The commands that can change a run. To add one, define it here, list it in `Command`, and handle it in `decide`.
 
+A command that only the run's owner sends has an `epoch`, and belongs in `AttemptCommand`. `Entry`, `FailedTry`,
+`UnfinishedCleanup` and `Arrival` are parts of commands.
+
 These field names mean the same in every command. Instants are microseconds since 1970, and user data is JSON text.
 
 - `epoch` identifies the claim under which an attempt writes. The command is rejected if that claim has ended.
@@ -42,9 +45,10 @@ class Entry(NamedTuple):
 
 
 class FailedTry(NamedTuple):
-    """A failure of a step or an attempt that will be retried.
+    """A failure of a step or an attempt that will be retried. `retries.py` stores the fields in this order.
 
     Attributes:
+        at: when the try failed.
         until: when the next try is due, minus the run's `paused_us` so far, so that a later pause delays the try.
         step: the name of the step; None for an attempt of the run.
         data: ``attempt`` and ``error``, as in the event of the failure.
@@ -164,11 +168,16 @@ class RequireFormat(NamedTuple):
 
 
 class AwaitStopped(NamedTuple):
-    """Report that the attempt begins or ends a wait for work that was stopped but is still executing.
+    """Restart the deadline of a cancelled run's cleanup, because the attempt begins or ends a wait that must not count.
+
+    `CleanupClock` (`_runtime/core/cleanup_clock.py`) sends this around waits for stopped work that is still executing,
+    for a slot or for a thread, and around shielded code. The stored deadline is replaced by a full period from `until`,
+    or from now if that is later. `cleanup_deadline` in `completion.py` says when the run has no deadline at all.
 
     Attributes:
-        step: a step whose thread keeps the run's slot under a limit. Only a forced cancel ends the run meanwhile.
-        until: when the wait ends at the latest. The time allowed for a cleanup counts from then.
+        step: a step whose abandoned thread keeps the run's slot under a limit. While there is one, the cleanup has no
+            deadline, and only a forced cancel ends the run.
+        until: when the wait ends at the latest; 0 if it is over.
     """
 
     epoch: int
@@ -177,7 +186,7 @@ class AwaitStopped(NamedTuple):
 
 
 class ExtendCleanup(NamedTuple):
-    """Postpone the deadline of a cancelled run's cleanup by the retry delay of one of its steps."""
+    """Add the retry delay of a step to the stored deadline of a cancelled run's cleanup, if it has a deadline."""
 
     epoch: int
     by_us: int
@@ -654,6 +663,7 @@ AttemptCommand = (
     | RejectAnswer
     | Withdraw
 )
+"""The commands that an attempt sends about its own run."""
 Command = (
     AttemptCommand
     | Start

@@ -4,6 +4,8 @@ A cancel has up to three phases, in `RunState.cancel`. It is ``asked`` while a `
 and ``cancelling`` while the code cleans up, until `RunState.cancel_deadline` at the latest. Then the run is final. A
 cancel that is not graceful, or of a run that has not begun, ends the run at once.
 
+A *saga* is a block of steps with undos. Its *rollback* runs those undos, and outlasts a cancel and its deadline.
+
 This module also records that a run was retried or forked. `decide` calls the handlers.
 """
 
@@ -47,7 +49,7 @@ def complete(transition: Transition, command: Complete) -> None:
     """End the run with its result. A cancelling run ends as cancelled, even though its code has returned."""
     transition.fence(command.epoch)
     if transition.state.cancel == "cancelling":
-        end_cancelled(transition, None, None)
+        end_cancelled(transition)
     else:
         transition.end(RunStatus.COMPLETED, "run.completed", None, text=command.result)
 
@@ -57,9 +59,9 @@ def fail(transition: Transition, command: Fail) -> None:
     transition.fence(command.epoch)
     state, policy = transition.state, transition.policy
     if state.cancel == "cancelling":
-        end_cancelled(transition, None, None)
+        end_cancelled(transition)
         return
-    if not command.retry or state.attempt > policy.retry_attempts:
+    if not command.retry or state.attempt > policy.retry_attempts:  # `retry_attempts` counts only the retries.
         data = decode(command.error)
         if command.traceback is not None:
             data["traceback"] = command.traceback
@@ -75,7 +77,8 @@ def fail(transition: Transition, command: Fail) -> None:
     for position in (*command.forgotten, *command.offered):
         transition.close_open_requests(position)
     data = {"attempt": state.attempt, "error": decode(command.error)}
-    set_failed_try(state, FailedTry(transition.now, transition.now + delay_us - state.paused_us, None, data))
+    until = transition.now + delay_us - state.paused_us  # See `FailedTry.until` for the subtraction.
+    set_failed_try(state, FailedTry(at=transition.now, until=until, step=None, data=data))
     number = transition.emit(
         "run.retrying",
         {
@@ -93,7 +96,10 @@ def fail(transition: Transition, command: Fail) -> None:
 
 
 def plan_again(transition: Transition, command: PlanAgain) -> None:
-    """Forget and offer records as a retry does, and release the run. The attempt keeps its number and its timeout."""
+    """Release the run, so that its next pass treats the journal as a retry would.
+
+    Unlike after `fail`, the attempt keeps its number and its timeout. `commands.py` defines *forgotten* and *offered*.
+    """
     transition.fence(command.epoch)
     if transition.state.cancel == "cancelling":
         raise transition.rejection("retry")
@@ -119,8 +125,9 @@ def cancel(transition: Transition, command: Cancel) -> None:
     if state.attempt == 0 or not graceful:
         _cancel_at_once(transition, command, reason)
     elif state.cancel == "cancelling" or (state.cancel == "asked" and not command.following):
-        transition.reply = "cancelling" if state.cancel == "cancelling" else "asked"
-    # The run has a before_cancel callback. It is not consulted between attempts, or about a derived cancel.
+        transition.reply = state.cancel  # A repeated cancel changes nothing.
+    # The run has a before_cancel callback. It is not consulted between attempts, or about a cancel that the engine
+    # derives from another change (`following`).
     elif state.judged and not command.following and state.attempt_at is not None:
         transition.set(cancel="asked", cancel_at=transition.now, cancel_by=command.by, cancel_reason=reason)
         transition.emit("run.cancel-asked", {"by": command.by, "reason": reason})
@@ -135,7 +142,7 @@ def _cancel_at_once(transition: Transition, command: Cancel, reason: str | None)
     state = transition.state
     if state.cancel == "none" or command.reason is not None:
         transition.set(cancel_by=command.by, cancel_reason=reason)
-    end_cancelled(transition, None, None, interrupts_cleanup=state.cancel == "cancelling" and state.executing)
+    end_cancelled(transition, interrupts_cleanup=state.cancel == "cancelling" and state.executing)
     transition.reply = "cancelled"
 
 
@@ -163,7 +170,7 @@ def cleanup_deadline(transition: Transition, wait_us: int = 0) -> int | None:
 
 
 def await_stopped(transition: Transition, command: AwaitStopped) -> None:
-    """Record which step's thread the run waits for, and keep that wait from using up the time for a cleanup."""
+    """Replace the cleanup's deadline by a full period after `command.until`, and store the abandoned step, if any."""
     transition.fence(command.epoch)
     transition.set(abandoned_step=command.step)
     if transition.state.cancel == "cancelling":
@@ -194,7 +201,7 @@ def set_saga(transition: Transition, command: SetSaga) -> None:
 
 def cut_off_cleanup(transition: Transition) -> None:
     """End a cancelled run whose time for cleanup is over."""
-    end_cancelled(transition, None, None, cut_off_problem(transition.policy), interrupts_cleanup=True)
+    end_cancelled(transition, unfinished=cut_off_problem(transition.policy), interrupts_cleanup=True)
 
 
 def cut_off_problem(policy: Policy) -> UnfinishedCleanup | None:
@@ -214,11 +221,13 @@ def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_conf
     state = transition.state
     transition.clear_pause()
     restore_hold = attention_for(state, RESTORED)
+    # `cancel_at` is set only if the cancel was asked earlier, which may have been before the backup.
     is_after_restore = restore_hold is None or state.cancel_at is None or state.cancel_at >= restore_hold.opened_at
-    is_confirmed |= is_after_restore and not _AUTOMATIC_ACTORS.fullmatch(by)
+    if is_after_restore and not _AUTOMATIC_ACTORS.fullmatch(by):
+        is_confirmed = True
     if attention_for(state, "mismatch") or (restore_hold and not is_confirmed):
         transition.require_format(SAFE_RECOVERY)  # An older worker would not wait for the answer.
-    _close_for_cancel(transition, None if is_confirmed else restore_hold)
+    _close_for_cancel(transition, hold=None if is_confirmed else restore_hold)
     deadline = cleanup_deadline(transition)
     deadline_text = None if deadline is None else to_iso(deadline)
     number = transition.emit("run.cancelling", {"by": by, "reason": reason, "deadline": deadline_text})
@@ -248,7 +257,7 @@ def _close_for_cancel(transition: Transition, hold: RequestState | None) -> None
 def cancel_for_children(state: RunState) -> Cancel:
     """Return the command that cancels the children of a cancelling run."""
     why = f": {state.cancel_reason}" if state.cancel_reason else ""
-    return Cancel(f"run:{state.id}", f"the parent run was cancelled{why}", None, following=True)
+    return Cancel(f"run:{state.id}", f"the parent run was cancelled{why}", following=True)
 
 
 def resolve_cancel(transition: Transition, command: ResolveCancel) -> None:
@@ -266,10 +275,10 @@ def resolve_cancel(transition: Transition, command: ResolveCancel) -> None:
 
 def end_cancelled(
     transition: Transition,
-    reason: str | None,
-    by: str | None,
-    unfinished: UnfinishedCleanup | None = None,
     *,
+    reason: str | None = None,
+    by: str | None = None,
+    unfinished: UnfinishedCleanup | None = None,
     interrupts_cleanup: bool = False,
 ) -> None:
     """End the run as ``cancelled``.
@@ -282,17 +291,18 @@ def end_cancelled(
         interrupts_cleanup: the cleanup is stopped while it executes.
     """
     state = transition.state
-    reason = state.cancel_reason if state.cancel_by is not None else reason
-    by = state.cancel_by if state.cancel_by is not None else by
+    if state.cancel_by is not None:
+        reason = state.cancel_reason
+        by = state.cancel_by
     transition.set(cancel_by=by, cancel_reason=reason, cancel_at=state.cancel_at or transition.now)
     data: dict[str, object] = {"by": by, "reason": reason}
-    if interrupts_cleanup and unfinished is None:
+    error_text = None
+    if unfinished is not None:
+        data["error"] = {"type": unfinished.error_type, "message": f"the cleanup did not finish: {unfinished.problem}"}
+        error_text = encode(data["error"])
+    elif interrupts_cleanup:
         data[CLEANUP_INTERRUPTED] = True
-    if unfinished is None:
-        transition.end(RunStatus.CANCELLED, "run.cancelled", data)
-        return
-    error = {"type": unfinished.error_type, "message": f"the cleanup did not finish: {unfinished.problem}"}
-    transition.end(RunStatus.CANCELLED, "run.cancelled", {**data, "error": error}, error=encode(error))
+    transition.end(RunStatus.CANCELLED, "run.cancelled", data, error=error_text)
 
 
 def cleanup_problem(state: RunState) -> str | None:

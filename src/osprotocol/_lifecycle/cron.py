@@ -44,24 +44,33 @@ def plain_fields(text: str) -> str:
     parts = text.split()
     if len(parts) != len(_FIELDS):
         return text
-    return " ".join(
-        "*" if part == "?" else ",".join(_unwrapped(term, field) for term in part.split(","))
-        for part, field in zip(parts, _FIELDS, strict=True)
-    )
+    return " ".join(_plain_field(part, field) for part, field in zip(parts, _FIELDS, strict=True))
+
+
+def _plain_field(text: str, field: _Field) -> str:
+    """Return the plain form of one field, which is a comma-separated list of terms."""
+    if text == "?":
+        return "*"
+    return ",".join(_unwrapped(term, field) for term in text.split(","))
 
 
 def _unwrapped(term: str, field: _Field) -> str:
     """Return a range that wraps around as a list, such as ``22,23,0,1`` for the hours ``22-1``; others unchanged."""
-    range_match = re.fullmatch(r"(\w{1,3})-(\w{1,3})(?:/([1-9][0-9]?))?", term.upper())
-    # Months differ in length, so a range of days that wraps around and has a step is ambiguous.
-    if range_match is None or (field.name == "day" and range_match[3]):
+    range_match = re.fullmatch(r"(\w{1,3})-(\w{1,3})(?:/([1-9][0-9]?))?", term.upper())  # FIRST-LAST or FIRST-LAST/STEP
+    if range_match is None:
         return term
-    first, last = _value(range_match[1], field), _value(range_match[2], field)
+    first_word, last_word, step = range_match.groups()
+    # Months differ in length, so a range of days that wraps around and has a step is ambiguous.
+    if field.name == "day" and step:
+        return term
+    first, last = _value(first_word, field), _value(last_word, field)
     if first is None or last is None or first <= last:
         return term
-    values = [*range(first, field.values.stop), *range(field.values.start, last + 1)][:: int(range_match[3] or 1)]
-    has_names = range_match[1] in field.names
-    return ",".join(field.names[value - field.values.start] if has_names else str(value) for value in values)
+    all_values = [*range(first, field.values.stop), *range(field.values.start, last + 1)]
+    values = all_values[:: int(step or 1)]
+    if first_word in field.names:
+        return ",".join(field.names[value - field.values.start] for value in values)
+    return ",".join(map(str, values))
 
 
 def _value(word: str, field: _Field) -> int | None:

@@ -14,9 +14,7 @@ from typing import Any
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.commands import Vote
-from osprotocol._lifecycle.notices import (
-    with_problem,
-)
+from osprotocol._lifecycle.notices import with_problem
 from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, problems_in, problems_of_schema, with_type_mark
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.attachments import adds_files, contents_of, file_of, link_of
@@ -29,7 +27,7 @@ from osprotocol._values.identity.copies import Copier
 from osprotocol._values.inspection.traversal import classes_in
 from osprotocol._values.json import decode, encode
 from osprotocol._values.json import digest as digest_of
-from osprotocol._values.problems import find_problem
+from osprotocol._values.problems import Problems, find_problem
 from osprotocol._values.schemas.reader import COMPUTED
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.substitution import replace_parts
@@ -37,7 +35,9 @@ from osprotocol._values.type_metadata import metadata_of
 from osprotocol.documents import FILE, Link, contents_in
 from osprotocol.errors import InvalidAnswerError, InvalidOptionError, InvalidValueError, LimitExceededError
 
-_EDIT, _PAYLOAD = "wait_for_approval.edit", "payload of wait_for_approval"
+# The names of the two arguments in error messages.
+_EDIT = "wait_for_approval.edit"
+_PAYLOAD = "payload of wait_for_approval"
 
 
 class Editable:
@@ -62,19 +62,18 @@ class Editable:
         if payload is None:
             raise InvalidOptionError(_EDIT, "needs a payload, the value that approvers may change")
         is_schema = isinstance(edit, Mapping)
-        self._contents, self._has_links = contents_of(payload), Link in classes_in(original)
+        self._contents = contents_of(payload)  # the contents of the files in the payload, which travel beside its JSON
+        self._has_links = Link in classes_in(original)
         self._codec: Codec[Any] = Codec(Any if is_schema else edit, _PAYLOAD)
         self.schema: dict[str, Any] = dict(edit) if is_schema else self._codec.schema()
-        problem = find_problem(self.schema) or next(iter(problems_of_schema(self.schema)), None) if is_schema else None
-        if problem is not None:
-            path, message = problem
-            raise InvalidOptionError(_EDIT, f"is not a JSON Schema: {path} {message}")
-        self._payload, self._loaded_original = payload, self.load(payload)
+        if is_schema:
+            _check_schema(self.schema)
+        self._payload = payload
+        self._loaded_original = self.load(payload)
         # Loading the JSON runs the validators a second time. If that changes a field, keep a copy of the original, so
         # that `approved` can restore the field.
-        survives_reload = (
-            restore_untouched_fields(self._loaded_original, self._loaded_original, original) is self._loaded_original
-        )
+        restored = restore_untouched_fields(self._loaded_original, self._loaded_original, original)
+        survives_reload = restored is self._loaded_original  # Nothing had to be restored.
         self._original = None if survives_reload else Copier().copy(original)
 
     @property
@@ -92,9 +91,8 @@ class Editable:
         if self._original is None:
             return self.load(payload)
         is_as_asked = canonical(decode(payload)) == canonical(decode(self._payload))
-        return restore_untouched_fields(
-            self._loaded_original if is_as_asked else self.load(payload), self._loaded_original, self._original
-        )
+        approved = self._loaded_original if is_as_asked else self.load(payload)
+        return restore_untouched_fields(approved, self._loaded_original, self._original)
 
     @property
     def compared_schema(self) -> dict[str, Any]:
@@ -127,6 +125,14 @@ class Editable:
     def _as_document(self, part: dict[str, Any], path: str) -> Any:
         """Return the file or link that a dict stands for, even if the type declares none; else the dict."""
         return file_of(part, self._contents) or (self._has_links and link_of(part)) or part
+
+
+def _check_schema(schema: dict[str, Any]) -> None:
+    """Raise `InvalidOptionError` for the first problem, if a schema is not plain JSON or cannot be enforced."""
+    problem = find_problem(schema) or next(iter(problems_of_schema(schema)), None)
+    if problem is not None:
+        path, message = problem
+        raise InvalidOptionError(_EDIT, f"is not a JSON Schema: {path} {message}")
 
 
 def shown_digest(prompt: str, payload: str | None) -> str:
@@ -172,7 +178,7 @@ def version_meant(request: RequestState, vote: Vote) -> str | None:
     if vote.value is not None and is_current_payload(request, vote.value):
         return None
     if vote.value is None and vote.seen is None and is_changed(request):
-        return f"1:{shown_digest(request.prompt, request.payload)}"
+        return f"1:{shown_digest(request.prompt, request.payload)}"  # the original, which is revision 1
     return vote.seen
 
 
@@ -185,14 +191,9 @@ def with_edit(request: RequestState, value: str) -> RequestState:
         InvalidAnswerError: the value does not fit, or the approval allows no edits.
         LimitExceededError: the approval was edited too often.
     """
-    problems: tuple[tuple[str, str], ...] = (("$", "cannot be changed; approve or reject it as it is"),)
-    if request.schema is not None:
-        changed = decode(value)
-        problems = (("$", "must not be null"),) if changed is None else problems_in(changed, decode(request.schema))
-        if FILE in value and adds_files(changed, decode(request.payload)):
-            problems = (("$", "must not add or change a file; reject the request and ask for another one"),)
-    if problems:
-        raise InvalidAnswerError(request.id.rpartition("-")[0], request.id, problems)
+    if problems := _problems_of_edit(request, value):
+        run_id, _, _ = request.id.rpartition("-")
+        raise InvalidAnswerError(run_id, request.id, problems)
     limit = limits.CHANGES_PER_REQUEST
     if request.revision > limit:
         raise LimitExceededError(f"changes of request {request.id}", request.revision, "CHANGES_PER_REQUEST", limit)
@@ -205,6 +206,20 @@ def with_edit(request: RequestState, value: str) -> RequestState:
         auto_approve=False,
         message=with_problem(request.message, None),
     )
+
+
+def _problems_of_edit(request: RequestState, value: str) -> Problems:
+    """Return why the JSON `value` cannot replace an approval's payload, as (path, message) pairs; empty if it can."""
+    if request.schema is None:
+        return (("$", "cannot be changed; approve or reject it as it is"),)
+    changed = decode(value)
+    if changed is None:
+        return (("$", "must not be null"),)
+    problems = problems_in(changed, decode(request.schema))
+    # Searching the text for the mark of a file first avoids a walk through most values.
+    if FILE in value and adds_files(changed, decode(request.payload)):
+        return (("$", "must not add or change a file; reject the request and ask for another one"),)
+    return problems
 
 
 def edited_text(before: str | None, after: str, schema: str | None) -> str:

@@ -6,7 +6,10 @@ A *voter slot* is one approver's right to give one answer. The approver can use 
 who started, retried or forked the run.
 
 Names are compared in three forms: `identity` for stored data, `name_key`, which also ignores invisible characters, and
-`Eligibility.key`, which also maps an account's address to its user.
+`Eligibility.key`, which also maps an account's address to its user. So the approvers can list one person under two
+names, such as ``ann`` and ``ann@example.com``. That person has one slot, unless an admin reassigns one of the names.
+
+`rules.py` has the exclusions (``not_by``, ``four_eyes``), the delegations and the escalation of a request.
 """
 
 from __future__ import annotations
@@ -78,7 +81,7 @@ class Eligibility(NamedTuple):
         deputy_for: the absent users who have this person as their deputy.
         disabled: the users who may no longer answer, so that nobody may answer on their behalf either.
         no_self_approval: the users who may not approve a run that they started, unless the request names them.
-        is_at_user: this person is a user whose name begins with ``@``, which the first release allowed.
+        is_at_user: this person is a user whose name begins with ``@``, which release 0.1 allowed.
         aliases: (account address, user name) pairs.
         denials: the users who cannot answer even with direct access to the database, each with the reason.
         is_alone: nobody else could approve this person's edit.
@@ -151,30 +154,45 @@ class _VoterSlots:
                 self.names_by_person.setdefault(self._key(name), {})[identity(name)] = name
         self.reassigned = [delegation for delegation in self.rules.handed if delegation.reassigned]
 
+    def has_answered(self, person_key: str) -> bool:
+        """Return whether a person has answered, on anyone's behalf and under any name that may be theirs."""
+        if not self.answers:
+            return False
+        return person_key in self._eligibility.keys_meant_by([answer["by"] for answer in self.answers])
+
     def own_slot(self, person: str, *, to_reassign: bool = False) -> VoterSlot | DenialReason:
         """Return a person's own slot, or the reason why they cannot use it, such as that an admin has reassigned it.
 
         With `to_reassign`, an admin is about to move the slot, so each name of a person who is listed twice counts
         separately.
         """
-        owner, reassigned_away = self._key(person), {identity(reassignment.by) for reassignment in self.reassigned}
-        names = self.names_by_person.get(owner)
-        if names is None:
-            return DenialReason.REASSIGNED if owner in map(self._key, reassigned_away) else self.by_name(person)
+        owner = self._key(person)
+        reassigned_away = self._reassigned_names()
+        spelling_by_identity = self.names_by_person.get(owner)
+        if spelling_by_identity is None:  # The person is not named, but may have a slot through a group.
+            if owner in map(self._key, reassigned_away):
+                return DenialReason.REASSIGNED
+            return self.by_name(person)
         # Prefer the spelling under which the person answers.
-        remaining = sorted(names.keys() - reassigned_away, key=lambda name: (name != identity(person), name))
-        slots = [self.by_name(names[name], is_reassigned=to_reassign) for name in remaining]
-        return next(
-            (slot for slot in slots if isinstance(slot, VoterSlot)), slots[0] if slots else DenialReason.REASSIGNED
+        remaining = sorted(
+            spelling_by_identity.keys() - reassigned_away, key=lambda name: (name != identity(person), name)
         )
+        if not remaining:
+            return DenialReason.REASSIGNED
+        slots = [self.by_name(spelling_by_identity[name], is_reassigned=to_reassign) for name in remaining]
+        return _first_usable(slots, otherwise=slots[0])
+
+    def _reassigned_names(self) -> set[str]:
+        """Return the `identity` of each name whose slot an admin has moved to another person."""
+        return {identity(reassignment.by) for reassignment in self.reassigned}
 
     def by_name(self, name: str, *, is_reassigned: bool = False) -> VoterSlot | DenialReason:
         """Return the slot that belongs to a name, or the reason why nobody may answer from that slot.
 
         `is_reassigned` says that the slot is being used by, or moved to, a person whom an admin has chosen.
         """
-        key, rules, eligibility = self._key, self.rules, self._eligibility
-        owner = key(name)
+        rules, eligibility = self.rules, self._eligibility
+        owner = self._key(name)
         if rules.not_by and owner in eligibility.keys_meant_by(rules.not_by):
             return DenialReason.NOT_BY
         if owner in eligibility.keys_meant_by(rules.starters):
@@ -190,7 +208,9 @@ class _VoterSlots:
             return DenialReason.TAKEN
         if not self._approvers or owner in self.names_by_person:
             return VoterSlot(name)
-        for group in () if self._request.at_sign == "person" else filter(is_group, self._approvers):
+        if self._request.at_sign == "person":  # A request of release 0.1 has no groups; see `RequestState.at_sign`.
+            return DenialReason.NOT_NAMED
+        for group in filter(is_group, self._approvers):
             if (owner, group_key(group)) in eligibility.memberships:
                 return VoterSlot(name, group)
         return DenialReason.NOT_NAMED
@@ -204,16 +224,17 @@ class _VoterSlots:
         if not self.answers:
             return False
         owner = self._key(name)
+        # The owner's names for which an answer was given, by whomever.
         used_names = {
             identity(slot_name) for slot_name in map(slot_owner, self.answers) if self._key(slot_name) == owner
         }
-        if len(self.names_by_person.get(owner, ())) < 2:
+        is_listed_twice = len(self.names_by_person.get(owner, ())) > 1
+        if not is_listed_twice:
             return bool(used_names)
-        return (
-            identity(name) in used_names
-            if is_reassigned
-            else bool(used_names - {identity(reassignment.by) for reassignment in self.reassigned})
-        )
+        if is_reassigned:
+            return identity(name) in used_names
+        # The names that the person still has share one slot, which an answer for a reassigned name does not use up.
+        return bool(used_names - self._reassigned_names())
 
     def reassigned_to(self, person: str) -> list[VoterSlot | DenialReason]:
         """Return each slot that an admin has reassigned to a person, or the reason why that slot cannot be used."""
@@ -221,6 +242,33 @@ class _VoterSlots:
             reassignment.by for reassignment in self.reassigned if self._key(reassignment.to) == self._key(person)
         )
         return [self.by_name(name, is_reassigned=True) for name in slot_names]
+
+    def represented_by(self, person_key: str) -> list[VoterSlot | DenialReason]:
+        """Return the slots of those who delegated to a person, and then of the absent users whose deputy they are.
+
+        A slot that cannot be used is represented by the reason. Nobody answers for a disabled user.
+        """
+        delegators = [
+            delegation.by
+            for delegation in self.rules.handed
+            if not delegation.reassigned and self._key(delegation.to) == person_key
+        ]
+        absent_approvers = [owner for owner in self.names_by_person if owner in self._eligibility.deputy_for]
+        return [
+            self.own_slot(name)
+            for name in (*delegators, *absent_approvers)
+            if self._key(name) not in self._eligibility.disabled
+        ]
+
+
+def _first_usable(
+    candidates: Iterable[VoterSlot | DenialReason], *, otherwise: VoterSlot | DenialReason
+) -> VoterSlot | DenialReason:
+    """Return the first of the candidates that is a slot and not a reason; if there is none, `otherwise`."""
+    for candidate in candidates:
+        if isinstance(candidate, VoterSlot):
+            return candidate
+    return otherwise
 
 
 @reads_stored
@@ -230,13 +278,14 @@ def voter_slot_of(request: RequestState, person: str, eligibility: Eligibility) 
     The person's own slot comes first, then slots that were reassigned to them, then those of people who delegated to
     them, and then those of absent users whose deputy they are.
     """
-    voter_slots, person_key = _VoterSlots(request, eligibility), eligibility.key(person)
-    if voter_slots.answers and person_key in eligibility.keys_meant_by(
-        [answer["by"] for answer in voter_slots.answers]
-    ):
+    voter_slots = _VoterSlots(request, eligibility)
+    person_key = eligibility.key(person)
+    if voter_slots.has_answered(person_key):
         return DenialReason.ANSWERED
-    if request.kind != "attention" and person_key in (denial_by_person := dict(eligibility.denials)):
+    denial_by_person = dict(eligibility.denials)
+    if request.kind != "attention" and person_key in denial_by_person:
         return denial_by_person[person_key]
+
     own_slot = voter_slots.own_slot(person)
     if isinstance(own_slot, VoterSlot):
         return own_slot._replace(is_alias=identity(own_slot.name) != identity(person))
@@ -244,27 +293,12 @@ def voter_slot_of(request: RequestState, person: str, eligibility: Eligibility) 
     if own_slot not in (DenialReason.NOT_NAMED, DenialReason.REASSIGNED):
         return own_slot
     # A reassignment of their own slot must not hide that the person is excluded.
-    if own_slot is DenialReason.REASSIGNED and (denial := voter_slots.by_name(person)) in (
-        DenialReason.NOT_BY,
-        DenialReason.FOUR_EYES,
-        DenialReason.OWN_RUN,
-    ):
-        return denial
-    delegators = [
-        delegation.by
-        for delegation in voter_slots.rules.handed
-        if not delegation.reassigned and eligibility.key(delegation.to) == person_key
-    ]
-    absent_approvers = [owner for owner in voter_slots.names_by_person if owner in eligibility.deputy_for]
-    represented_slots = [
-        voter_slots.own_slot(name)
-        for name in (*delegators, *absent_approvers)
-        if eligibility.key(name) not in eligibility.disabled
-    ]
-    return next(
-        (slot for slot in (*voter_slots.reassigned_to(person), *represented_slots) if isinstance(slot, VoterSlot)),
-        own_slot,
-    )
+    if own_slot is DenialReason.REASSIGNED:
+        denial = voter_slots.by_name(person)
+        if denial in (DenialReason.NOT_BY, DenialReason.FOUR_EYES, DenialReason.OWN_RUN):
+            return denial
+    slots_of_others = (*voter_slots.reassigned_to(person), *voter_slots.represented_by(person_key))
+    return _first_usable(slots_of_others, otherwise=own_slot)
 
 
 @reads_stored
@@ -279,9 +313,7 @@ def voter_slot_to_reassign(request: RequestState, person: str, eligibility: Elig
         eligibility.key(answer["by"]) == eligibility.key(person) for answer in voter_slots.answers
     ):
         return DenialReason.ANSWERED
-    return next(
-        (slot for slot in (own_slot, *voter_slots.reassigned_to(person)) if isinstance(slot, VoterSlot)), own_slot
-    )
+    return _first_usable((own_slot, *voter_slots.reassigned_to(person)), otherwise=own_slot)
 
 
 def with_escalation_approvers(request: RequestState) -> RequestState:
@@ -294,7 +326,8 @@ def with_escalation_approvers(request: RequestState) -> RequestState:
 
 def required_approvals_of(request: RequestState) -> int:
     """Return how many approvals are needed. With four eyes, an edited payload needs a second person."""
-    if request.required > 1 or request.kind != "approval" or request.answer is None:
+    is_edited = request.kind == "approval" and request.answer is not None  # An approval's `answer` is its edit.
+    if request.required > 1 or not is_edited:
         return request.required
     # An earlier release let the editor approve alone, and such a request keeps its count.
     was_approved_alone = request.status == "approved" and len(decode(request.responses)) == 1
@@ -322,9 +355,13 @@ def max_approvals_of(approvers: Sequence[str], excluded: Iterable[str], people: 
 
     `people` are names that are known not to be groups, even if they begin with ``@``.
     """
-    if not approvers or any(map(is_group, set(map(identity, approvers)) - set(map(identity, people)))):
+    if not approvers:
         return None
-    return len(set(map(identity, approvers)) - set(map(identity, excluded)))
+    identities = set(map(identity, approvers))
+    possible_groups = identities - set(map(identity, people))
+    if any(map(is_group, possible_groups)):
+        return None
+    return len(identities - set(map(identity, excluded)))
 
 
 def check_quorum(approvers: Sequence[str], required: int, excluded: Sequence[str]) -> None:
@@ -373,11 +410,8 @@ def verdict_of(
     # A name that has voted other than through a group is a person, even if it begins with "@".
     people = approvers if at_sign == "person" else [slot_owner(vote) for vote in votes if not vote.get("group")]
     max_approvals = max_approvals_of(approvers, excluded, people)
-    return (
-        "rejected"
-        if rejections >= threshold or (max_approvals is not None and max_approvals - rejections < required)
-        else None
-    )
+    is_out_of_reach = max_approvals is not None and max_approvals - rejections < required
+    return "rejected" if rejections >= threshold or is_out_of_reach else None
 
 
 def is_from_approver(answer: Mapping[str, Any], approvers: Sequence[str]) -> bool:

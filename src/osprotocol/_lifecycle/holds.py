@@ -53,10 +53,12 @@ def is_overdue(state: RunState) -> bool:
 
 def attention_for(state: RunState, reason: str) -> RequestState | None:
     """Return the attention request that holds a run for this reason, if there is one."""
-    holding = (request for request in state.requests if request.holds_run and request.kind == "attention")
-    return next(
-        (request for request in holding if decode_or(request.payload or "{}", dict, {}).get("reason") == reason), None
-    )
+    for request in state.requests:
+        if request.holds_run and request.kind == "attention":
+            payload = decode_or(request.payload or "{}", dict, {})
+            if payload.get("reason") == reason:
+                return request
+    return None
 
 
 def is_undo_request(request: RequestState) -> bool:
@@ -99,12 +101,13 @@ def request_ids_meant_by(answer: object, payload_by_id: Mapping[str, object]) ->
         for request_id, payload in payload_by_id.items()
         if isinstance(payload, dict) and payload.get("reason") == RESTORED
     ]
-    return [
-        request_id for request_id in payload_by_id if (request_id in restore_hold_ids) == (answer == "retry")
-    ] or list(payload_by_id)
+    other_ids = [request_id for request_id in payload_by_id if request_id not in restore_hold_ids]
+    selected_ids = restore_hold_ids if answer == "retry" else other_ids
+    return selected_ids or list(payload_by_id)
 
 
 def ancestors(state: RunState, load: Callable[[int], RunState | None]) -> Iterator[RunState]:
     """Yield a run's ancestors, nearest first, and stop before one that has ended. `load` reads a run by key."""
     while state.parent is not None and (parent := load(state.parent)) is not None and not parent.is_final:
-        yield (state := parent)
+        yield parent
+        state = parent

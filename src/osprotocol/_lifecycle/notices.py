@@ -85,7 +85,9 @@ def with_problem(message: str | None, problem: str | None) -> str | None:
 
 def veto_after_rejection(request_id: str, names: str, reasons: str) -> str:
     """Return the veto for a request that repeats the request `request_id`, which the people `names` rejected."""
-    text = f"{PLAIN_VETO}, because {names} rejected it in request {request_id}{reasons and ': '}{reasons}"
+    text = f"{PLAIN_VETO}, because {names} rejected it in request {request_id}"
+    if reasons:
+        text += f": {reasons}"
     return text[: limits.TEXT_CHARACTERS]
 
 

@@ -1,7 +1,7 @@
 """The handler of `OpenRequest`, which opens a question to people or a wait for a message.
 
 A request without a position holds the whole run. Unless it is an attention request (a question from the engine to an
-operator), it also pauses the run's descendants. `votes.py` closes requests.
+operator), it also pauses the run's descendants. `close_request.py` closes requests.
 """
 
 from __future__ import annotations

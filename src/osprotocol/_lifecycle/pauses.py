@@ -3,6 +3,9 @@
 Descendants inherit a run's pause. They are also paused while the run has an open *gate*: an approval or input without a
 position, which was opened from outside its code or asks for more budget. An inherited pause has ``run:PARENT_ID`` as
 its `RunState.pause_by`, and only such a pause ends when the parent resumes.
+
+A command with `following` comes from the parent. In a person's command, the store sets `gate_above` if an ancestor has
+an open gate.
 """
 
 from __future__ import annotations
@@ -63,10 +66,11 @@ def pause_for_children(state: RunState) -> Pause | None:
     """Return the pause that the children of a run inherit at present; None if they inherit none."""
     if state.pause_at is not None:
         return Pause(f"run:{state.id}", state.pause_reason, following=True)
-    for gate in _gates(state):
-        why = "has spent its budget" if is_for_budget(gate) else "waits at a gate"
-        return Pause(f"run:{state.id}", f"run {state.id} {why}", following=True)
-    return None
+    gates = _gates(state)
+    if not gates:
+        return None
+    why = "has spent its budget" if is_for_budget(gates[0]) else "waits at a gate"
+    return Pause(f"run:{state.id}", f"run {state.id} {why}", following=True)
 
 
 def gate_above(state: RunState, load: Callable[[int], RunState | None]) -> str | None:
@@ -74,8 +78,10 @@ def gate_above(state: RunState, load: Callable[[int], RunState | None]) -> str |
 
     A question about the budget does not count, because each step checks the budget itself.
     """
-    gated = (ancestor for ancestor in ancestors(state, load) if not all(map(is_for_budget, _gates(ancestor))))
-    return next((f"run {ancestor.id} waits at a gate" for ancestor in gated), None)
+    for ancestor in ancestors(state, load):
+        if any(not is_for_budget(gate) for gate in _gates(ancestor)):
+            return f"run {ancestor.id} waits at a gate"
+    return None
 
 
 def _gates(state: RunState) -> list[RequestState]:

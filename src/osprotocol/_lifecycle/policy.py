@@ -88,7 +88,7 @@ def policy_text(
     budget: Budget | None = None,
 ) -> str:
     """Return the stored policy of a run with these options."""
-    if (timeout, retry, cancel, limit, budget) == (None,) * 5:
+    if (timeout, retry, cancel, limit, budget) == (None, None, None, None, None):
         return _DEFAULT_TEXT
     policy = _DEFAULT
     if timeout is not None:

@@ -24,8 +24,10 @@ order."""
 def host_of(position: str) -> str:
     """Return the position of the outermost `ctx.host` that contains an operation; ``""`` if there is none."""
     numbers = position.split(".")
-    hosted_indexes = (index for index in range(1, len(numbers), 2) if int(numbers[index]) >= HOSTED)
-    return ".".join(numbers[: next(hosted_indexes, 0)])
+    for index in range(1, len(numbers), 2):  # The branch numbers are at the odd indexes.
+        if int(numbers[index]) >= HOSTED:
+            return ".".join(numbers[:index])
+    return ""
 
 
 def numbers_of(position: str) -> tuple[int, ...]:
@@ -39,6 +41,8 @@ def downstream_of(positions: Iterable[str], outcomes: Iterable[str]) -> list[str
     Code has seen an outcome if it is later in the same branch, or comes after the group that joined that branch. So
     ``3.2.2`` and ``4`` have seen the outcome of ``3.2.1``, but ``3.1.5``, in a parallel branch, has not.
     """
+    # The operation numbers are at the even indexes, and the numbers before each identify its branch. A group that
+    # contains an outcome counts as an outcome of its own branch.
     first_outcome_by_branch: dict[tuple[int, ...], int] = {}
     for outcome in outcomes:
         numbers = numbers_of(outcome)
@@ -46,11 +50,12 @@ def downstream_of(positions: Iterable[str], outcomes: Iterable[str]) -> list[str
             branch = numbers[:index]
             first_outcome_by_branch[branch] = min(numbers[index], first_outcome_by_branch.get(branch, numbers[index]))
 
-    def is_behind(numbers: tuple[int, ...]) -> bool:
+    def is_downstream(numbers: tuple[int, ...]) -> bool:
+        """Return whether the operation, or a group around it, comes after the first outcome of its branch."""
         indexes = range(0, len(numbers), 2)
         return any(numbers[index] > first_outcome_by_branch.get(numbers[:index], numbers[index]) for index in indexes)
 
-    return [position for position in positions if is_behind(numbers_of(position))]
+    return [position for position in positions if is_downstream(numbers_of(position))]
 
 
 def failures_to_retry(positions: Iterable[str], failures: Iterable[str], causes: Collection[str]) -> list[str]:
@@ -66,6 +71,7 @@ def failures_to_retry(positions: Iterable[str], failures: Iterable[str], causes:
         causes: the failures that led to the error that ended the attempt.
     """
     reached = last_operation_by_branch(positions)
+    # A position with a dot is inside a group.
     branch_failures = [failure for failure in failures if "." in failure and _is_last(reached, failure)]
     if not causes:
         return branch_failures
@@ -75,14 +81,10 @@ def failures_to_retry(positions: Iterable[str], failures: Iterable[str], causes:
     ]
     # If the code continued after a failure and failed again later, only the later failure ended its branch.
     last_failure_by_branch = last_operation_by_branch((*causes, *sibling_failures))
-    return [
-        *causes,
-        *(
-            failure
-            for failure in sibling_failures
-            if _is_last(last_failure_by_branch, failure, in_outer_branches_too=True)
-        ),
+    last_failures = [
+        failure for failure in sibling_failures if _is_last(last_failure_by_branch, failure, in_outer_branches_too=True)
     ]
+    return [*causes, *last_failures]
 
 
 def outermost(position: str) -> str:
@@ -100,7 +102,7 @@ def _is_last(reached: dict[str, int], position: str, *, in_outer_branches_too: b
     while branch and reached[branch] == int(number):
         if not in_outer_branches_too:
             return True
-        branch, _, number = branch.rpartition(".")[0].rpartition(".")
+        branch, _, number = branch.rpartition(".")[0].rpartition(".")  # Go up to the group around the branch.
     return not branch
 
 
@@ -116,7 +118,7 @@ def last_operation_by_branch(positions: Iterable[str]) -> dict[str, int]:
             last_by_branch[branch] = max(last_by_branch.get(branch, 0), int(number))
             if not branch:
                 break
-            branch, _, number = branch.rpartition(".")[0].rpartition(".")
+            branch, _, number = branch.rpartition(".")[0].rpartition(".")  # Go up to the group around the branch.
     return last_by_branch
 
 
@@ -130,8 +132,8 @@ def is_past(reached: dict[str, int], position: str) -> bool:
     while reached.get(branch, 0) < min_number:
         if not branch:
             return False
-        branch, _, number = branch.rpartition(".")[0].rpartition(".")
-        min_number = int(number) + 1
+        branch, _, number = branch.rpartition(".")[0].rpartition(".")  # Go up to the group around the branch.
+        min_number = int(number) + 1  # The group itself does not show how far its branches got.
     return True
 
 
@@ -159,5 +161,6 @@ def are_concurrent(position: str, other: str) -> bool:
     """
     for index, (left, right) in enumerate(zip(position.split("."), other.split("."), strict=False)):
         if left != right:
-            return index % 2 == 1 and int(left) < HOSTED
+            is_branch_number = index % 2 == 1
+            return is_branch_number and int(left) < HOSTED
     return False

@@ -37,23 +37,28 @@ def check_config(config: ApprovalConfig, starters: Sequence[str] = ()) -> None:
         InvalidOptionError: it needs more approvals than there are approvers, or its escalation is inconsistent.
     """
     for option in ("approvers", "escalate_to"):
-        if not {"", GROUP}.isdisjoint(map(identity, getattr(config, option))):
+        if any(identity(name) in ("", GROUP) for name in getattr(config, option)):  # A bare "@" names no group.
             raise InvalidOptionError(f"ApprovalConfig.{option}", "has an empty name")
     if any(map(is_group, config.not_by)):
         raise InvalidOptionError("ApprovalConfig.not_by", "must be names of people, not of groups")
     excluded = (*config.not_by, *(starters if config.four_eyes else ()))
     check_quorum((*config.approvers, *config.escalate_to), config.required_approvals, excluded)
-    problem = None
-    if config.escalate_ms is None and config.escalate_to:
-        problem = "is required with escalate_to"
-    elif config.escalate_ms is not None and not config.escalate_to:
-        problem = "needs escalate_to, the people who may answer then"
-    elif config.escalate_ms is not None and not config.approvers:
-        problem = "needs approvers; without them, anyone may answer from the start"
-    elif config.escalate_ms is not None and config.timeout_ms is not None and config.escalate_ms >= config.timeout_ms:
-        problem = "must be less than the timeout"
+    problem = _escalation_problem(config)
     if problem is not None:
         raise InvalidOptionError("ApprovalConfig.escalate_ms", problem)
+
+
+def _escalation_problem(config: ApprovalConfig) -> str | None:
+    """Return what is wrong with `escalate_ms`, as the end of a sentence about it; None if nothing is."""
+    if config.escalate_ms is None:
+        return "is required with escalate_to" if config.escalate_to else None
+    if not config.escalate_to:
+        return "needs escalate_to, the people who may answer then"
+    if not config.approvers:
+        return "needs approvers; without them, anyone may answer from the start"
+    if config.timeout_ms is not None and config.escalate_ms >= config.timeout_ms:
+        return "must be less than the timeout"
+    return None
 
 
 def approval_text(payload: Any, subject: str, role: Role) -> str | None:
@@ -122,7 +127,8 @@ def eligibility_fields(config: ApprovalConfig) -> dict[str, Any]:
 def rules_of(config: ApprovalConfig) -> tuple[dict[str, Any], ...]:
     """Return the rules of who may answer, other than the approvers, for the fingerprint that replay compares.
 
-    The result is a tuple of one dict, or an empty tuple if no such rule is set.
+    The result is a tuple of one dict, or an empty tuple if no such rule is set. Unpacked into the fingerprint, it
+    thus adds nothing for a request without these rules.
     """
     names = ("four_eyes", "not_by", "escalate_ms", "escalate_to")
     rules = {name: value for name in names if (value := getattr(config, name))}

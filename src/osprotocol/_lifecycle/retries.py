@@ -1,8 +1,14 @@
 """The failed try that a run shows to users while it retries, and the command that skips the retry delay.
 
-The column `RunState.retrying` is the JSON list ``[epoch, since, at, until, step, data]``. ``since`` is the time of the
-first failure in the series, and the rest is the latest `FailedTry`. Workers up to 0.2.0 never write the column, so it
-is valid only while ``epoch`` equals the run's epoch. Replay does not read it.
+The column `RunState.retrying` is a JSON list, whose order is fixed because other releases read it::
+
+    [epoch, since, at, until, step, data]
+
+``since`` is the time of the first failure since the run's last progress. The last four are the fields of the latest
+`FailedTry` (`commands.py`). Replay does not read the column.
+
+Workers up to 0.2.0 neither write nor clear the column, so it could go stale under them. It is therefore valid only
+while ``epoch`` equals the run's epoch, and each claim by a newer worker renews it with `retrying_after_claim`.
 """
 
 from __future__ import annotations
@@ -37,7 +43,8 @@ def current_retry_of(state: RunState) -> FailureSeries | None:
 
 def set_failed_try(state: RunState, failed: FailedTry) -> None:
     """Store a failed try as the run's latest, and keep the time at which the series of failures began."""
-    since, _ = current_retry_of(state) or (failed.at, None)
+    series = current_retry_of(state)
+    since = failed.at if series is None else series.since
     state.retrying = encode([state.epoch, since, *failed])
 
 
@@ -52,32 +59,46 @@ def update_step_retries(state: RunState, retrying: Sequence[FailedTry], entries:
         retrying: the failures of the steps that are retrying, of which the last is stored; empty if no step is.
         entries: the records that are being added.
     """
-    current, types = current_retry_of(state), {entry.type for entry in entries}
-    attempt_lacks_progress = (
-        current is not None and current.last.step is None and bool(types) and "step.completed" not in types
-    )
     if retrying:
         set_failed_try(state, retrying[-1])
-    elif not attempt_lacks_progress and "step.failed" not in types:
-        state.retrying = None
+        return
+    types = {entry.type for entry in entries}
+    if "step.failed" in types:
+        return
+    series = current_retry_of(state)
+    has_attempt_failed = series is not None and series.last.step is None
+    if has_attempt_failed and entries and "step.completed" not in types:
+        return
+    state.retrying = None
 
 
 def retrying_after_claim(stored: str, epoch: int) -> str | None:
-    """Return the column with the epoch of a new claim; None if it was not valid for the previous epoch."""
-    head, _, rest = stored.partition(",")
-    return f"[{epoch},{rest}" if head == f"[{epoch - 1}" else None
+    """Return the column with the `epoch` of a new claim; None if it was not valid for the previous epoch.
+
+    For epoch 4, ``[3,REST`` becomes ``[4,REST``. The rest is copied without being parsed, so that a damaged column
+    cannot fail the claim.
+    """
+    valid_prefix = f"[{epoch - 1}"
+    prefix, _, rest = stored.partition(",")
+    if prefix != valid_prefix:
+        return None
+    return f"[{epoch},{rest}"
 
 
 def retry_now(transition: Transition, command: RetryNow) -> None:
     """End the delay before the run's next attempt, and before the next try of each of its steps."""
-    state, current = transition.state, current_retry_of(transition.state)
+    state = transition.state
+    series = current_retry_of(state)
     if state.is_final:
         raise transition.rejection("skip the retry delay")
     if state.pause_at is not None:
         raise transition.rejection("skip the retry delay", "it is paused; resume it first")
-    if current is None and not (state.attempt and state.retry_at):
+    # Before the first attempt, `retry_at` is a wait under a rate limit.
+    awaits_next_attempt = state.attempt and state.retry_at
+    if series is None and not awaits_next_attempt:
         raise transition.rejection("skip the retry delay", "it is not retrying")
-    if current is not None:
-        set_failed_try(state, current.last._replace(until=min(current.last.until, transition.now - state.paused_us)))
+    if series is not None:
+        due_now = transition.now - state.paused_us  # `FailedTry.until` leaves out the time of pauses.
+        set_failed_try(state, series.last._replace(until=min(series.last.until, due_now)))
     transition.set(retry_at=None)
     transition.wake(transition.emit(DELAY_SKIPPED, {"by": command.by}))

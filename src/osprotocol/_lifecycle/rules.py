@@ -62,8 +62,8 @@ _DEFAULT_TEXT = "{}"
 _REASSIGNED = "\n"
 """Appended to the stored `StoredDelegation.by` to mark a reassignment. Nobody can act under such a name.
 
-A separate field is not possible: workers of release 62416b8 reject further fields, but ignore this character when they
-compare names.
+A separate field is not possible: workers of late 0.1 (62416b8) reject further fields, but ignore this character when
+they compare names.
 """
 
 
@@ -72,7 +72,7 @@ def encode_rules(rules: Rules) -> str:
     fields = {name: value for name, value in rules._asdict().items() if value != getattr(_DEFAULT, name)}
     if rules.handed:
         fields["handed"] = [
-            (delegation.by + _REASSIGNED * delegation.reassigned, delegation.to, delegation.reason)
+            (delegation.by + (_REASSIGNED if delegation.reassigned else ""), delegation.to, delegation.reason)
             for delegation in rules.handed
         ]
     return encode(fields) if fields else _DEFAULT_TEXT

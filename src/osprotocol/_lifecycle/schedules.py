@@ -59,7 +59,8 @@ def tick_of(seed: str, labels: str) -> Tick | None:
         return None
     try:
         by_name = RunLabels(decode(labels)).user
-        name, at = str(by_name[SCHEDULE_LABEL]), from_datetime(datetime.fromisoformat(by_name[TICK_LABEL]))
+        name = str(by_name[SCHEDULE_LABEL])
+        at = from_datetime(datetime.fromisoformat(by_name[TICK_LABEL]))
     except (AttributeError, KeyError, TypeError, ValueError):
         return None
     # The ticks of an interval have microseconds, which the label lacks, so try each one.
@@ -146,6 +147,7 @@ def overlapped_runs(schedule: Schedule, unfinished: Iterable[UnfinishedRun]) -> 
     for run in unfinished:
         tick = tick_of(run.seed, run.labels)
         is_own = tick is not None and tick.schedule == schedule.name
+        # Retries and forks inherit their source's seed, and the seed of a tick's run is its id.
         if is_own and (schedule.overlap == "skip" or run.seed == schedule.run):
             yield run
 

@@ -82,6 +82,9 @@ def without_type_mark(schema: Any) -> Any:
 def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHOLE) -> Problems:
     """Return what is wrong with a JSON value, as a `shorten_problems` tuple of (path, message) pairs; empty if it fits.
 
+    `Strictness` (`schema_errors.py`) is ``WHOLE`` for every keyword, ``SHAPE`` for what earlier releases checked, or
+    ``TYPE`` for the shape after pydantic's conversions.
+
     A schema with the `FROM_TYPE` mark is always checked with `Strictness.TYPE`. A value that is too costly to check is
     a problem only under `Strictness.WHOLE`; otherwise it passes.
     """
@@ -90,17 +93,28 @@ def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHO
     if not isinstance(schema, dict) or not schema.keys() - {FROM_TYPE}:
         return ()
     strictness = Strictness.TYPE if schema.get(FROM_TYPE) is True else strictness
-    validator, workload, _ = _compile(to_json(schema), strictness is Strictness.TYPE)
+    validator, workload, _ = _compile(to_json(schema), is_from_type=strictness is Strictness.TYPE)
     if validator is None:
         return ()  # Only an earlier release can have stored such a schema, and it did not check values either.
     sizes = sizes_by_depth(value)
     counts = [workload.at_depth(depth) for depth in range(len(sizes))]
-    # Multiplying a tuple by this flag keeps its problem only for the strictest check.
-    is_strict = strictness is Strictness.WHOLE
     if _total_work(counts, sizes) > _MAX_WORK + _MAX_WORK_PER_PART * sum(sizes):
-        return (("$", "takes too long to check against its schema; make the value or the schema simpler"),) * is_strict
+        message = "takes too long to check against its schema; make the value or the schema simpler"
+        return _problem_if_strict(message, strictness)
     if validator.is_valid(value):
         return ()
+    return _explain(value, validator, workload, sizes, strictness)
+
+
+def _problem_if_strict(message: str, strictness: Strictness) -> Problems:
+    """Return a problem of the whole value under `Strictness.WHOLE`. The looser checks let the value pass."""
+    return (("$", message),) if strictness is Strictness.WHOLE else ()
+
+
+def _explain(
+    value: Any, validator: Validator, workload: Workload, sizes: list[int], strictness: Strictness
+) -> Problems:
+    """Return the problems of a value that the validator rejects; empty if none of them counts at this strictness."""
     can_explain = _can_explain(workload, sizes)
     if not can_explain and strictness is Strictness.SHAPE:
         return ()  # Earlier releases have accepted such payloads, and their runs check them again on replay.
@@ -110,7 +124,7 @@ def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHO
     if len(sample_problems) > MAX_LISTED or (sample_problems and not can_explain):
         return shorten_problems(sample_problems, is_complete=False)
     if not can_explain:
-        return (("$", "does not fit its schema, and is too large to say where"),) * is_strict
+        return _problem_if_strict("does not fit its schema, and is too large to say where", strictness)
     problems = list(islice(problems_from(validator.iter_errors(value), strictness), _MAX_COUNTED_PROBLEMS))
     return shorten_problems(list(dict.fromkeys(problems)), is_complete=len(problems) < _MAX_COUNTED_PROBLEMS)
 
@@ -128,7 +142,9 @@ def _can_explain(workload: Workload, sizes: list[int]) -> bool:
     """Return whether listing the errors is cheap enough for a value with these `sizes_by_depth`."""
     counts = [workload.at_depth(depth) for depth in range(len(sizes))]
     # Each error holds a copy of its part with everything inside it, so each depth also counts the parts below it.
-    return _total_work(counts, list(accumulate(reversed(sizes)))[::-1]) <= _MAX_WORK_TO_EXPLAIN
+    # For example, the sizes [1, 3, 6] become [10, 9, 6].
+    sizes_with_contents = list(accumulate(reversed(sizes)))[::-1]
+    return _total_work(counts, sizes_with_contents) <= _MAX_WORK_TO_EXPLAIN
 
 
 def _total_work(counts: list[float], sizes: list[int]) -> float:
@@ -142,20 +158,28 @@ def problems_of_schema(schema: Any) -> Problems:
         return ()
     if not isinstance(schema, dict):
         return (("$", "must be a schema (an object)"),)
-    return _compile(to_json(schema), False).problems
+    return _compile(to_json(schema), is_from_type=False).problems
 
 
 @lru_cache(maxsize=128)
-def _compile(text: bytes, is_from_type: bool) -> _Compiled:
+def _compile(text: bytes, *, is_from_type: bool) -> _Compiled:
     """Compile the JSON of a schema, leaving out the keywords that are invalid or refer outside the schema.
 
     With `is_from_type`, the schema is loosened to what pydantic accepts.
     """
-    import jsonschema_rs
-
     root: Subschema = from_json(text)
-    draft, problems = root.get("$schema"), list[tuple[str, str]]()
-    all_subschemas, is_marked = subschemas(root), root.get(FROM_TYPE) is True
+    problems = _prepare(root, is_from_type=is_from_type)
+    validator = _build_validator(root, problems)
+    return _Compiled(validator, Workload(root), tuple(problems))
+
+
+def _prepare(root: Subschema, *, is_from_type: bool) -> list[tuple[str, str]]:
+    """Rewrite a schema in place for the validator, and return a problem for each reference that was removed."""
+    # Read these first, because the loops below may remove both keywords.
+    draft_url = _official_draft_url(root.get("$schema"))
+    is_marked = root.get(FROM_TYPE) is True
+    all_subschemas = subschemas(root)
+    problems: list[tuple[str, str]] = []
     for path, schema in all_subschemas:
         problems += _drop_foreign_references(schema, root, path)
     for _, schema in all_subschemas:
@@ -167,18 +191,38 @@ def _compile(text: bytes, is_from_type: bool) -> _Compiled:
         if is_from_type:
             _loosen(schema)
         _adapt(schema)
-    # `_adapt` has removed "$schema". Restore a known draft, in its official spelling.
-    if isinstance(draft, str) and (name := next((draft_name for draft_name in _DRAFTS if draft_name in draft), None)):
-        root["$schema"] = f"{'https' if '/' in name else 'http'}://json-schema.org/{name}/schema"
+    if draft_url is not None:
+        root["$schema"] = draft_url
+    return problems
+
+
+def _official_draft_url(declared: object) -> str | None:
+    """Return the official spelling of a value of ``$schema``; None if it names no known draft."""
+    if not isinstance(declared, str):
+        return None
+    for draft in _DRAFTS:
+        if draft in declared:
+            scheme = "https" if draft.startswith("draft/") else "http"
+            return f"{scheme}://json-schema.org/{draft}/schema"
+    return None
+
+
+def _build_validator(root: Subschema, problems: list[tuple[str, str]]) -> Validator | None:
+    """Return a validator for a prepared schema; None if the schema cannot be repaired.
+
+    Each keyword that the library rejects is removed from `root`, and reported by appending to `problems`.
+    """
+    import jsonschema_rs
+
     for _ in range(_MAX_REPAIRS):
         try:
-            validator = jsonschema_rs.validator_for(
+            return jsonschema_rs.validator_for(
                 root,
                 offline=True,
                 validate_formats=False,
                 pattern_options=jsonschema_rs.RegexOptions(),
                 keywords={LINEAR_PATTERN: Pattern, BACKTRACKING_PATTERN: Pattern, TYPE_FORMAT: TypeFormat},
-                mask="it",
+                mask="it",  # Messages say "it" instead of quoting the value.
             )
         except jsonschema_rs.ValidationError as error:
             dropped_path = _drop_keyword(root, error.instance_path)
@@ -188,9 +232,7 @@ def _compile(text: bytes, is_from_type: bool) -> _Compiled:
         except ValueError as error:
             problems.append(("$", f"is not valid: {error}"))
             break
-        else:
-            return _Compiled(validator, Workload(root), tuple(problems))
-    return _Compiled(None, Workload(root), tuple(problems))
+    return None
 
 
 def _drop_foreign_references(schema: Subschema, root: Subschema, path: str) -> list[tuple[str, str]]:
@@ -208,10 +250,13 @@ def _drop_foreign_references(schema: Subschema, root: Subschema, path: str) -> l
 def _drop_keyword(root: Subschema, steps: list[str | int]) -> list[str | int]:
     """Remove the innermost keyword or field on a path into the schema, and return its path; empty if there is none."""
     node: Any = root
-    innermost_dict, length = root, 0
+    innermost_dict = root
+    length = 0  # of the path up to and including the last key of a dict
     for count, step in enumerate(steps, 1):
         if isinstance(node, dict) and str(step) in node:
-            innermost_dict, length, node = node, count, node[str(step)]
+            innermost_dict = node
+            length = count
+            node = node[str(step)]
         elif isinstance(node, list) and isinstance(step, int) and step < len(node):
             node = node[step]
         else:
@@ -223,7 +268,7 @@ def _drop_keyword(root: Subschema, steps: list[str | int]) -> list[str | int]:
 
 def _loosen(schema: Subschema) -> None:
     """Remove what pydantic writes into a schema but does not require of its input."""
-    if schema.get(CONVERTED) is True:
+    if schema.get(CONVERTED) is True:  # The type converts this part in its own way, so any value may do.
         for keyword in schema.keys() - {"$defs"}:
             del schema[keyword]
     if schema.get("uniqueItems") is True:
@@ -231,7 +276,7 @@ def _loosen(schema: Subschema) -> None:
     variants = schema.get("anyOf")
     if isinstance(variants, list) and any(isinstance(variant, dict) and DECIMAL in variant for variant in variants):
         schema.setdefault("pattern", DECIMAL_PATTERN)
-    if schema.get("format") in _TIMES and schema.get("type") == "string":
+    if schema.get("format") in _TIMES and schema.get("type") == "string":  # pydantic also reads numbers as times.
         schema.setdefault("anyOf", [{"type": schema.pop("type")}, {"type": "number"}])
     if schema.get("format") in ("binary", "base64url", "base64"):
         schema.pop("minLength", None)  # For binary data, these limits count bytes, not characters.
@@ -250,9 +295,17 @@ def _adapt(schema: Subschema) -> None:
     schema.pop(BACKTRACKING_PATTERN, None)
     if isinstance(pattern := schema.get("pattern"), str) and (stand_in := keyword_for(pattern)):
         schema[stand_in] = schema.pop("pattern")
-    required, fields, name_by_alias = schema.get("required"), schema.get("properties"), schema.get(OTHER_NAMES)
+    required = schema.get("required")
     if isinstance(required, list) and all(isinstance(name, str) for name in required):
-        schema["required"] = list(dict.fromkeys(required))
+        schema["required"] = list(dict.fromkeys(required))  # The validator rejects duplicates.
+    _accept_aliases(schema)
+
+
+def _accept_aliases(schema: Subschema) -> None:
+    """Let each field of an object also appear under the other names that the keyword `OTHER_NAMES` lists."""
+    required = schema.get("required")
+    fields = schema.get("properties")
+    name_by_alias = schema.get(OTHER_NAMES)
     if not (isinstance(fields, dict) and isinstance(name_by_alias, dict)):
         return
     keys_by_name: dict[str, list[str]] = {}

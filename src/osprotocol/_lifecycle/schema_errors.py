@@ -103,6 +103,7 @@ def problems_from(
 
 
 def _may_come_from_cut(error: Error, path: str, cut_paths: Collection[str]) -> bool:
+    """Return whether an error at `path` may exist only because the sample lacks some items of the value."""
     if not cut_paths:
         return False
     if not _CONDITIONAL.isdisjoint(error.evaluation_path):
@@ -114,11 +115,11 @@ def _may_come_from_cut(error: Error, path: str, cut_paths: Collection[str]) -> b
 def _problems(error: Error, path: str, strictness: Strictness, cut_paths: Collection[str]) -> Iterator[tuple[str, str]]:
     """Yield the problems for one error. If no alternative of a union fits, report the one that comes closest."""
     name, facts = error.kind.name, error.kind.as_dict()
+    # For "anyOf" and "oneOf", the context has a list of errors for each alternative. A fitting one has an empty list.
     if "context" in facts and all(options := error.kind.context):  # type: ignore[attr-defined]
         problems_by_option = [list(problems_from(option, strictness, cut_paths)) for option in options]
         if all(problems_by_option):
-            # Prefer an alternative that fails only inside the value, and then the one with the fewest problems.
-            closest = min(problems_by_option, key=lambda problems: (problems[0][0] == path, len(problems)))
+            closest = min(problems_by_option, key=lambda problems: _distance(problems, path))
             # The caller counts the problems of a sample, so it needs them all.
             yield from closest if cut_paths else closest[:1]
     # A value that fits several alternatives of "oneOf" is an error only in the strictest check.
@@ -126,17 +127,25 @@ def _problems(error: Error, path: str, strictness: Strictness, cut_paths: Collec
         yield from _problems_of_keyword(error, path, facts)
 
 
+def _distance(problems: list[tuple[str, str]], path: str) -> tuple[bool, int]:
+    """Return a sort key for how badly the part at `path` fits an alternative of a union, given the `problems` there.
+
+    An alternative that fails only inside the part comes first, and then the one with the fewest problems.
+    """
+    first_path, _ = problems[0]
+    return first_path == path, len(problems)
+
+
+def _with_article(type_name: str) -> str:
+    """Return the name of a JSON type with its article, as in "an integer"."""
+    return f"an {type_name}" if type_name[0] in "aio" else f"a {type_name}"
+
+
 def _problems_of_keyword(error: Error, path: str, facts: dict[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield the wording for the violation of one keyword. `facts` are the validator's details of the error."""
     name = error.kind.name
     if name == "type":
-        yield (
-            path,
-            "must be "
-            + " or ".join(
-                f"{'an' if type_name[0] in 'aio' else 'a'} {type_name}" for type_name in sorted(facts["types"])
-            ),
-        )
+        yield path, "must be " + " or ".join(map(_with_article, sorted(facts["types"])))
     elif name == "enum":
         yield path, "must be one of " + ", ".join(map(repr, facts["options"]))
     elif name == "required":
@@ -170,21 +179,17 @@ def _is_converted(error: Error) -> bool:
         )
     if name in ("enum", "const"):
         options = facts["options"] if name == "enum" else [facts["expected_value"]]
-        return _converted_or_none(_lax("number"), value) in [
-            option for option in options if isinstance(option, int | float)
-        ]
+        numbers = [option for option in options if isinstance(option, int | float)]
+        return _converted_or_none(_lax("number"), value) in numbers
     if name == "multipleOf" and facts["multiple_of"] <= sys.float_info.max:
-        return (
-            _converted_or_none(
-                SchemaValidator(core_schema.float_schema(multiple_of=float(facts["multiple_of"]))), value
-            )
-            is not None
-        )
+        validator = SchemaValidator(core_schema.float_schema(multiple_of=float(facts["multiple_of"])))
+        return _converted_or_none(validator, value) is not None
     return False
 
 
 @lru_cache
 def _lax(name: str) -> SchemaValidator:
+    """Return pydantic's converting validator for a JSON type in `_LAX`."""
     return SchemaValidator(_LAX[name]())  # type: ignore[operator]
 
 

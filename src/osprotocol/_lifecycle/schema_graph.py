@@ -2,7 +2,11 @@
 
 References and alternatives can make a small schema take exponential time, so `schema.py` estimates a check before it
 makes it. The unit of work is one subschema applied to one *part* of a value: an item or a field at any depth, or the
-value itself.
+value itself. The estimate for a value is the sum, over its depths, of `Workload.at_depth` times the number of parts at
+that depth (`sizes_by_depth`). Raise an estimate with care: above its budget, a strict check rejects the value, and a
+loose check accepts it unchecked.
+
+`moved_to` uses the same walk to embed one schema in another, for `agents/consent.py`.
 """
 
 from __future__ import annotations
@@ -19,13 +23,19 @@ Subschema: TypeAlias = dict[str, Any]
 
 _IN_PLACE: Final = ("allOf", "anyOf", "oneOf", "not", "if", "then", "else", "dependentSchemas", "dependencies")
 """The keywords that apply their subschemas to the value itself."""
-_ONE_FOR_EACH_PART: Final = ("properties", "additionalProperties", "prefixItems", "items", "additionalItems")
+_EXCLUSIVE_ON_PARTS: Final = ("properties", "additionalProperties", "prefixItems", "items", "additionalItems")
 """The keywords of which at most one subschema, among them all, applies to each field or item."""
-_FOR_ANY_PART: Final = ("patternProperties", "propertyNames", "contains", "unevaluatedItems", "unevaluatedProperties")
+_CUMULATIVE_ON_PARTS: Final = (
+    "patternProperties",
+    "propertyNames",
+    "contains",
+    "unevaluatedItems",
+    "unevaluatedProperties",
+)
 """The keywords whose subschemas may all apply to the same field or item."""
 _BY_NAME: Final = ("properties", "patternProperties", "dependentSchemas", "dependencies", "$defs", "definitions")
 """The keywords whose value maps names to subschemas."""
-_ALL: Final = (*_IN_PLACE, *_ONE_FOR_EACH_PART, *_FOR_ANY_PART, "$defs", "definitions")
+_ALL: Final = (*_IN_PLACE, *_EXCLUSIVE_ON_PARTS, *_CUMULATIVE_ON_PARTS, "$defs", "definitions")
 _BACKTRACKING_COST: Final = 1_000
 """The units of work that one match of a backtracking pattern counts for."""
 _OPTIONS_PER_UNIT: Final = 64
@@ -81,8 +91,9 @@ def sizes_by_depth(value: Any) -> list[int]:
     sizes, level = [], [value]
     while level:
         sizes.append(len(level) + sum(len(part) for part in level if type(part) is str) // _CHARACTERS_PER_UNIT)
-        lists = [item for part in level if type(part) is list for item in part]
-        level = lists + [item for part in level if type(part) is dict for item in part.values()]
+        list_items = [inner for part in level if type(part) is list for inner in part]
+        field_values = [inner for part in level if type(part) is dict for inner in part.values()]
+        level = list_items + field_values
     return sizes
 
 
@@ -99,11 +110,11 @@ class Workload:
         It is infinite if the schema refers to itself without descending into the value, or is too complex to estimate.
         """
         try:
-            return self._count(self._root, depth, {})
+            return self._count(self._root, depth, set())
         except RecursionError:
             return math.inf
 
-    def _count(self, schema: Subschema, depth: int, active: dict[tuple[int, int], None]) -> float:
+    def _count(self, schema: Subschema, depth: int, active: set[tuple[int, int]]) -> float:
         """Return the work that a subschema causes for one part, `depth` levels below the value that it applies to.
 
         `active` has the calls that are under way, to detect cycles.
@@ -113,22 +124,24 @@ class Workload:
             return self._count_by_key[key]
         if key in active or len(self._count_by_key) > _MAX_ESTIMATES:
             return math.inf
-        active[key] = None
+        active.add(key)
         in_place = [child for _, child in _children(schema, _IN_PLACE)]
         if isinstance(target := resolve_reference(schema.get("$ref"), self._root), dict):
             in_place.append(target)
         count = sum((self._count(child, depth, active) for child in in_place), 0.0)
         if "unevaluatedProperties" in schema or "unevaluatedItems" in schema:
-            count *= 2  # The validator applies these subschemas again, to learn which parts they evaluate.
+            count *= 2  # The validator applies the in-place subschemas again, to learn which parts they evaluate.
         if depth == 0:
+            # `schema.py` has renamed the keyword ``pattern`` to `BACKTRACKING_PATTERN` where matching may be slow.
             count += _BACKTRACKING_COST if BACKTRACKING_PATTERN in schema else 1
-            count += len(options) // _OPTIONS_PER_UNIT if isinstance(options := schema.get("enum"), list) else 0
+            if isinstance(options := schema.get("enum"), list):
+                count += len(options) // _OPTIONS_PER_UNIT
         else:
             exclusive_counts = (
-                self._count(child, depth - 1, active) for _, child in _children(schema, _ONE_FOR_EACH_PART)
+                self._count(child, depth - 1, active) for _, child in _children(schema, _EXCLUSIVE_ON_PARTS)
             )
             count += max(exclusive_counts, default=0)
-            count += sum(self._count(child, depth - 1, active) for _, child in _children(schema, _FOR_ANY_PART))
-        del active[key]
+            count += sum(self._count(child, depth - 1, active) for _, child in _children(schema, _CUMULATIVE_ON_PARTS))
+        active.remove(key)
         self._count_by_key[key] = count
         return count

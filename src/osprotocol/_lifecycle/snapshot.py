@@ -62,7 +62,7 @@ def waiting_on(state: RunState) -> tuple[Waiting, ...]:
             settled=True,
             prompt=request.prompt,
             run_id=None,
-            key=None if request.topic is None else decode(request.topic)[1],
+            key=None if request.topic is None else decode(request.topic)[1],  # A topic is [name, key].
         )
         for request in state.requests
         if request.is_open
@@ -114,10 +114,12 @@ def snapshot_of(
         stuck: why the run cannot continue, if the caller has found a reason.
         child_waits: what its descendants are waiting for.
     """
-    error, origin = decode(state.error), decode(state.origin)
+    error = decode(state.error)
+    origin = decode(state.origin)
     account = account_of(state)
     labels = RunLabels(decode(state.labels))
-    times_out_at, left_us = (None, None) if state.is_final else (timeout_at(state), timeout_left_us(state))
+    times_out_at = None if state.is_final else timeout_at(state)
+    left_us = None if state.is_final else timeout_left_us(state)
     return RunSnapshot(
         id=state.id,
         workflow=state.workflow,
@@ -135,9 +137,7 @@ def snapshot_of(
         labels=labels.user,
         idempotency_key=state.idempotency_key,
         parent_id=state.parent_id,
-        origin=None
-        if origin is None
-        else Origin(kind=origin["kind"], run_id=origin["runId"], after_step=origin.get("afterStep")),
+        origin=None if origin is None else _origin_of(origin),
         successor=state.successor or None,
         queue=state.queue,
         worker=worker,
@@ -153,6 +153,11 @@ def snapshot_of(
         ended_at=_datetime_or_none(state.ended_at),
         error=None if error is None else ErrorInfo(**error),
     )
+
+
+def _origin_of(stored: dict[str, Any]) -> Origin:
+    """Return the public view of a decoded `RunState.origin`."""
+    return Origin(kind=stored["kind"], run_id=stored["runId"], after_step=stored.get("afterStep"))
 
 
 @reads_stored
@@ -215,7 +220,8 @@ def damaged_request(state: RequestState, run_id: str, workflow: str) -> Request:
 def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
     """Return the public view of a request. For an edited approval, `payload` is the edit."""
     answer, large = preview(state.answer)
-    rules, is_edited = parse_rules(state.rules), is_changed(state)
+    rules = parse_rules(state.rules)
+    is_edited = is_changed(state)
     request = Request(
         id=state.id,
         run_id=run_id,
@@ -252,7 +258,10 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
 
 
 def _with_private_facts(request: Request, state: RequestState) -> Request:
-    """Return a new `Request` with its private attributes set: type metadata, and whether it is an interrupt."""
+    """Return a new `Request` with its private attributes set: type metadata, and whether it is an interrupt.
+
+    An *annex* is the type metadata of a stored text, which the decoded `payload` and `answer` have lost.
+    """
     if state.kind == "approval" and state.schema is not None:
         request._editable_annex = metadata_of(payload_of(state))
     for text in (state.payload, state.answer):

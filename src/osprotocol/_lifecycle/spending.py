@@ -40,7 +40,7 @@ class Account(NamedTuple):
     @property
     def is_empty(self) -> bool:
         """Whether the run has spent nothing and has no budget."""
-        return not (self.usd or self.tokens) and self.budget_usd is self.budget_tokens is None
+        return not (self.usd or self.tokens) and self.budget_usd is None and self.budget_tokens is None
 
 
 class ExhaustedBudget(NamedTuple):
@@ -88,13 +88,16 @@ def is_under_budget(policy: str) -> bool:
 def exhausted_budget_of(state: RunState) -> ExhaustedBudget | None:
     """Return the run's own budget if it is used up; otherwise None."""
     policy = parse_policy(state.policy)
+    # Subtracting what people have added from the spending is the same as adding it to the budget.
     units = (
         ("usd", policy.budget_usd, policy.spent_usd - policy.added_usd, PARTS),
         ("tokens", policy.budget_tokens, policy.spent_tokens - policy.added_tokens, 1),
     )
     for unit, budget, net_spent, parts_per_unit in units:
         if budget is not None and net_spent >= budget:
+            # For example, with a budget of 10 and 25 spent, adding 20 is the least multiple that leaves something.
             increase = budget * (net_spent // budget)
+            # A whole amount stays an int, so that people see "20" and not "20.0".
             proposed = increase // parts_per_unit if increase % parts_per_unit == 0 else increase / parts_per_unit
             return ExhaustedBudget(state.id, unit, proposed, spent_text(*account_of(state)), policy.is_budget_final)
     return None
@@ -102,7 +105,7 @@ def exhausted_budget_of(state: RunState) -> ExhaustedBudget | None:
 
 def add_spending(state: RunState, events: Sequence[Event]) -> Sequence[Followup]:
     """Add the spending in new events to the run's total, in place. Return the follow-up for its parent, if any."""
-    if SPENT not in map(_TYPE, events):
+    if SPENT not in map(_TYPE, events):  # Every record passes here, and `attrgetter` is the fastest test.
         return ()
     return _add_to_total(state, [decode(event.value) for event in events if event.type == SPENT])
 
@@ -117,7 +120,8 @@ def add_child_spending(transition: Transition, command: ChildSpent) -> None:
 def _add_to_total(state: RunState, spent: Sequence[dict[str, Any]]) -> Sequence[Followup]:
     """Add amounts to the run's total, in place. Return the follow-up that reports their sum to its parent, if any."""
     policy = parse_policy(state.policy)
-    usd, tokens = sum(round(amount["usd"] * PARTS) for amount in spent), sum(amount["tokens"] for amount in spent)
+    usd = sum(round(amount["usd"] * PARTS) for amount in spent)
+    tokens = sum(amount["tokens"] for amount in spent)
     total = policy._replace(spent_usd=policy.spent_usd + usd, spent_tokens=policy.spent_tokens + tokens)
     state.policy = encode_policy(total)
     if state.parent is None:
@@ -146,9 +150,9 @@ def raise_budget(transition: Transition, request: RequestState, answer: float) -
 
 def policy_for_child(policy: str, parent_policy: str) -> str:
     """Return the stored policy of a child run, marked as sharing a budget if the parent's policy is under one."""
-    return (
-        encode_policy(parse_policy(policy)._replace(shares_budget=True)) if is_under_budget(parent_policy) else policy
-    )
+    if not is_under_budget(parent_policy):
+        return policy
+    return encode_policy(parse_policy(policy)._replace(shares_budget=True))
 
 
 def policy_for_successor(policy: str, source_policy: str) -> str:

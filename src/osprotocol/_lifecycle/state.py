@@ -43,7 +43,7 @@ class RequestState(NamedTuple):
         topic: the name and key of the message for which the code waits; None if people are asked.
         channels: a JSON list of the further channels, such as ``mcp``, through which votes are accepted.
         rules: JSON of the exclusions, delegations and escalation; see `rules.py`.
-        at_sign: what an approver such as ``@ann`` is: a ``group``; a ``person``, in requests of the first release,
+        at_sign: what an approver such as ``@ann`` is: a ``group``; a ``person``, in requests of release 0.1,
             which had no groups; or ``either``, in later requests of that release's runs, whose code may or may not have
             been updated.
         is_from_interrupt: whether a graph's ``interrupt()`` asks. It is None if a release up to 0.4.0 wrote the row.
@@ -108,18 +108,18 @@ class RunState:
         wake_at: when a sleep of the parked code ends; before the first attempt, the time of a delayed start.
         retry_at: when the next attempt begins; before the first attempt, when its rate limit allows the next start.
         active_us, active_since: the attempt's time on the active clock so far, and since when that clock has been
-        running.
+            running. The active clock measures the timeout; see `active_clock.py`.
         attempt_at: when the current attempt began; None between attempts.
         timed_out: the timeout of the current attempt has been recorded.
         pause_at, pause_settled_at: when a pause was requested, and when it took effect because the run stopped
-        executing.
+            executing.
         paused_us: the total duration of its finished pauses, by which sleeps are extended.
         cancel: ``none``, ``asked`` (``before_cancel`` may still veto the cancel) or ``cancelling``.
         cancel_deadline: when the cleanup after a cancel is cut off; None while that time does not count.
         judged: its workflow or its start has a ``before_cancel`` callback.
         deaths: how many workers in a row have died while they executed it.
         parent, parent_id, position, depth: for a child run, the key and id of its parent, its position in the parent's
-        code, and how many ancestors it has.
+            code, and how many ancestors it has.
         children_moving, children_waiting: how many of its unfinished children are not ``awaiting``, and how many are.
         open_requests: how many of its requests are open.
         policy: JSON of its options and of what it has spent; see `policy.py`.
@@ -251,11 +251,12 @@ class RunState:
     @property
     def is_parked(self) -> bool:
         """Whether the run has begun and waits for something, in no worker and not for a retry."""
-        return self.attempt > 0 and not self.wake and self.owner is self.retry_at is self.ended_at is None
+        has_nothing_to_do = self.attempt > 0 and not self.wake
+        return has_nothing_to_do and self.owner is None and self.retry_at is None and self.ended_at is None
 
     @property
     def is_from_first_release(self) -> bool:
-        """Whether the first release started this run, or the run of which it is a retry or fork."""
+        """Whether release 0.1 started this run, or the run of which it is a retry or fork."""
         return len(self.input_digest) == _BARE_DIGEST_CHARACTERS
 
     @property
@@ -265,15 +266,19 @@ class RunState:
         The column `due_at` omits those two timers, because older workers would clear it.
         """
         if self.ended_at is not None:
-            # The double negation rounds up to a multiple of DELETE_EVERY_US.
-            return self.keep_us and -(-(self.ended_at + self.keep_us) // DELETE_EVERY_US) * DELETE_EVERY_US
+            if not self.keep_us:
+                return self.keep_us
+            kept_until = self.ended_at + self.keep_us
+            return kept_until + -kept_until % DELETE_EVERY_US  # rounded up to a multiple of DELETE_EVERY_US
         if self.expires_at is None or self.started_at is not None:
             return self.due_at
         return min(self.expires_at, self.due_at or self.expires_at)
 
     def is_expired(self, now: int) -> bool:
         """Return whether the run has missed its `expires_at`, and has yet to be cancelled for that."""
-        return self.expires_at is not None and self.expires_at <= now and self.started_at is self.ended_at is None
+        if self.expires_at is None or self.expires_at > now:
+            return False
+        return self.started_at is None and self.ended_at is None
 
     def is_owned(self, epoch: int) -> bool:
         """Return whether the attempt that claimed the run with this epoch still owns the run."""
@@ -393,7 +398,7 @@ new_named_tuple = tuple.__new__
 """Builds a named tuple from all its fields, three times as fast as calling its class. Used where every command
 passes."""
 _BARE_DIGEST_CHARACTERS = 64
-"""The length of an input digest of the first release. Later releases put a prefix before the SHA-256."""
+"""The length of an input digest of release 0.1. Later releases put a prefix before the SHA-256."""
 _COPIED_CHAPTER_EVENT = 2
 """The `RunState.chapter` of a retry or fork that begins in a later chapter: its second event is the copied start of
 that chapter."""

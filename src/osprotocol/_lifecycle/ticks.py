@@ -51,16 +51,17 @@ class Rule(NamedTuple):
         """Yield the ticks after an instant, in order. There is usually no end."""
         if self.text.startswith(_EVERY):
             interval_us = int(self.text.removeprefix(_EVERY)) * US_PER_S
-            tick = self.since + max(0, (instant - self.since) // interval_us + 1) * interval_us
+            # The ticks are `since`, `since` plus one interval, and so on. Skip those up to the instant.
+            skipped = max(0, (instant - self.since) // interval_us + 1)
+            tick = self.since + skipped * interval_us
             while True:
                 yield tick
                 tick += interval_us
         from cronsim import CronSim  # Imported here, so that only processes with schedules pay for it.
 
         last = instant
-        for moment in CronSim(
-            _CRON_BY_NAME.get(self.text, self.text), to_datetime(instant).astimezone(zone_named(self.zone))
-        ):
+        fields = _CRON_BY_NAME.get(self.text, self.text)
+        for moment in CronSim(fields, to_datetime(instant).astimezone(zone_named(self.zone))):
             tick = from_datetime(moment)
             if tick > last:  # When the clocks go back and an hour repeats, cronsim may return an instant in the past.
                 yield tick
@@ -151,8 +152,9 @@ def check_rule(text: str, zone: str, now: int) -> Rule:
 
     zone = zone_named(zone).key
     text = _plain_rule(" ".join(str(text).split()))
-    if text.startswith(_EVERY) and text.removeprefix(_EVERY).isascii() and text.removeprefix(_EVERY).isdigit():
-        if not int(text.removeprefix(_EVERY)):
+    seconds = text.removeprefix(_EVERY)
+    if text.startswith(_EVERY) and seconds.isascii() and seconds.isdigit():
+        if int(seconds) == 0:
             raise InvalidOptionError("rule", "the shortest rule is 'every 1', once a second")
         return Rule(text, zone, now)
     field_count = len(_CRON_BY_NAME.get(text, text).split())
@@ -160,18 +162,16 @@ def check_rule(text: str, zone: str, now: int) -> Rule:
         raise InvalidOptionError(
             "rule", f"{text!r} has six fields, but cron rules have five; for seconds, use a timedelta or 'every 30'"
         )
+    if field_count != _CRON_FIELD_COUNT:
+        raise InvalidOptionError("rule", f"{text!r} must have five cron fields, such as '0 9 * * MON-FRI'")
     rule = Rule(text, zone, now)
     try:
-        if field_count == _CRON_FIELD_COUNT and rule.next_tick(now) is not None:
-            return rule
+        first_tick = rule.next_tick(now)
     except CronSimError as error:
         raise InvalidOptionError("rule", f"{text!r} is not a cron rule: {error}") from None
-    problem = (
-        "never matches a date"
-        if field_count == _CRON_FIELD_COUNT
-        else "must have five cron fields, such as '0 9 * * MON-FRI'"
-    )
-    raise InvalidOptionError("rule", f"{text!r} {problem}")
+    if first_tick is None:
+        raise InvalidOptionError("rule", f"{text!r} never matches a date")
+    return rule
 
 
 def ticks_between(rule: Rule, start: datetime, end: datetime) -> Iterator[int]:

@@ -3,7 +3,7 @@
 The handler of a command only changes facts, such as an open request, a pause or the owner, and emits events.
 `Transition.decision` then derives the status, whether a worker may claim the run (`ready_at`) and its next timer
 (`due_at`), so that these cannot contradict the facts. In this module, a run is *held* if a pause or an open request
-without a position keeps it from starting anything.
+without a position keeps it from starting anything (`holds.py`). `state.py` describes each field of a run.
 """
 
 from __future__ import annotations
@@ -112,7 +112,7 @@ class Transition:
         """
         self.requests = [changed for changed in self.requests if changed.key != request.key] + [request]
         others = [loaded for loaded in self.state.requests if loaded.is_open and loaded.key != request.key]
-        self.set(requests=(*others, request), open_requests=len(others) + request.is_open)
+        self.set(requests=(*others, request), open_requests=len(others) + (1 if request.is_open else 0))
 
     def close_open_requests(self, position: str | None = None, *, keep: Sequence[RequestState] = ()) -> None:
         """Cancel the open requests, or only those at `position`, except for the requests in `keep`."""
@@ -179,7 +179,7 @@ class Transition:
         self.emit(type, value, status=status, text=text)
         if state.children_moving or state.children_waiting:
             reason = f"the parent run ended {status.value}"
-            self.add_followup("children", Cancel(f"run:{state.id}", reason, None, following=True))
+            self.add_followup("children", Cancel(f"run:{state.id}", reason, following=True))
         # The attempt may still be executing, so its epoch ends with the run.
         if state.executing and status is RunStatus.CANCELLED:
             state.epoch += 1
@@ -249,17 +249,20 @@ class Transition:
     def _is_woken_by_answer(self) -> bool:
         """Return whether an answer, a child's end or a step's turn under a limit is what has made the run ready."""
         state = self.state
-        return any(
-            (event.type in _WAIT_ENDING_EVENTS and (event.number == state.wake or not state.attempt))
-            or (event.type == "run.parked" and 0 < state.wake < event.number)  # the answer came while it was parking
-            for event in self.events
-        )
+        for event in self.events:
+            # A run that has not begun has no `wake`: a closed gate makes it ready by itself.
+            if event.type in _WAIT_ENDING_EVENTS and (event.number == state.wake or not state.attempt):
+                return True
+            if event.type == "run.parked" and 0 < state.wake < event.number:  # The answer came while it was parking.
+                return True
+        return False
 
     def _record_status(self, status: RunStatus) -> None:
         """Record a status change on the decision's last event, or on an event of its own."""
         if not self.events or self.events[-1].status is not None:
             self.emit("run.status")
         last = self.events[-1]
+        # This is a faster `last._replace(status=status)`.
         self.events[-1] = new_named_tuple(Event, (last.number, last.at, last.type, status, *last[4:]))
 
     def _notify_parent(self, state: RunState) -> None:
@@ -333,12 +336,13 @@ def _due_at(state: RunState, is_held: bool) -> int | None:
     """Return when the next timer of an unfinished run is due; None if it has no timer."""
     times_out_at = None
     # A timeout only wakes a parked run, which is pointless if the run is already woken or is held.
-    if not (state.owner is None and (state.wake or is_held)):
+    if state.owner is not None or not (state.wake or is_held):
         times_out_at = timeout_at(state)
     is_unpaused = state.pause_settled_at is None
     retry_at = state.retry_at if is_unpaused else None
     wake_at = state.wake_at if is_unpaused and state.owner is None and not state.wake else None
     cleanup_deadline = None if state.owner is None else state.cancel_deadline
+    # A shortcut for speed: most runs have no timer. The chain says that all four are None.
     if not state.open_requests and times_out_at is retry_at is wake_at is cleanup_deadline is None:
         return None
     instants = [request.expires_at for request in state.requests if request.is_open]

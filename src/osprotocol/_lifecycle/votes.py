@@ -1,11 +1,14 @@
-"""The handlers that answer, delegate, escalate, expire and reopen requests.
+"""The handlers that answer requests: a vote on an approval, an answer to an input, and the delivery of a message.
 
-Each person has one vote, and of two concurrent answers the first to commit wins. Most handlers begin with
-`_answerable_request`, and check the person's *voter slot*, their right to give one answer (see `eligibility.py`).
-`close` then wakes the run. The reply of these commands is the request's new state.
+Each person has one vote, and of two concurrent answers the first to commit wins. The handlers, which `decide` calls,
+have the same stages, and reply with the request's new state:
 
-A *gate* is a request that was opened from outside the run's code. An *attention request* asks an operator about a
-problem. An *interrupt* is an input request from a graph that also accepts approve and reject.
+1. `answerable_request` finds the request, and checks that it still takes answers.
+2. `require_voter_slot` checks the person's *voter slot*, their right to give one answer (see `eligibility.py`).
+3. The answer is validated and stored. If it decides the request, `close` in `close_request.py` wakes the run.
+
+An *attention request* asks an operator about a problem. An *interrupt* is an input request from a graph that also
+accepts approve and reject. `delegations.py` passes voter slots on to other people.
 """
 
 from __future__ import annotations
@@ -15,18 +18,9 @@ from typing import Any
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import to_iso
-from osprotocol._lifecycle import completion, edits, spending
-from osprotocol._lifecycle.commands import (
-    AddStarters,
-    Cancel,
-    Delegate,
-    Deliver,
-    Reassign,
-    RejectAnswer,
-    Respond,
-    TryNewCode,
-    Vote,
-)
+from osprotocol._lifecycle import edits, spending
+from osprotocol._lifecycle.close_request import DECIDED_BY_PEOPLE, close, escalate_if_due, expire
+from osprotocol._lifecycle.commands import AddStarters, Delegate, Deliver, Reassign, Respond, Vote
 from osprotocol._lifecycle.eligibility import (
     DenialReason,
     Eligibility,
@@ -37,18 +31,12 @@ from osprotocol._lifecycle.eligibility import (
     slot_owner,
     verdict_of,
     voter_slot_of,
-    voter_slot_to_reassign,
 )
 from osprotocol._lifecycle.eligibility import identity as identity
-from osprotocol._lifecycle.formats import tried_codes
 from osprotocol._lifecycle.holds import RESTORED, attention_for, is_undo_request, request_ids_meant_by
 from osprotocol._lifecycle.interrupts import AnyRequest, counts_as, open_requests_for
-from osprotocol._lifecycle.notices import (
-    with_problem,
-)
-from osprotocol._lifecycle.pauses import propagate_pause
 from osprotocol._lifecycle.policy import with_starters
-from osprotocol._lifecycle.rules import StoredDelegation, encode_rules, escalates_at, parse_rules
+from osprotocol._lifecycle.rules import encode_rules, parse_rules
 from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import Transition
@@ -62,7 +50,6 @@ from osprotocol.errors import (
     ChannelNotAllowedError,
     InvalidAnswerError,
     InvalidNameError,
-    InvalidOptionError,
     LimitExceededError,
     NotAnApproverError,
     RequestClosedError,
@@ -71,9 +58,7 @@ from osprotocol.errors import (
     VoteConflictError,
 )
 
-DECIDED_BY_PEOPLE = ("approved", "rejected", "answered")
-"""The statuses of a request that an answer has closed, as opposed to an expiry or a cancel."""
-_Answer = Vote | Respond | Delegate | Reassign | Deliver
+_RequestCommand = Vote | Respond | Delegate | Reassign | Deliver
 
 
 def check_person(by: str) -> str:
@@ -83,6 +68,7 @@ def check_person(by: str) -> str:
         InvalidNameError: the name is empty, too long or not printable.
     """
     person = identity(by)
+    # The characters before the space are control characters.
     if not name_key(by) or len(by) > limits.NAME_CHARACTERS or min(by) < " ":
         raise InvalidNameError("name of the person", by[:40], "it is empty, too long or not printable")
     return person
@@ -113,7 +99,8 @@ def check_not_decided(run_id: str, is_final: bool, request_id: str, status: str,
         RequestClosedError: the request is closed. If the end of the run cancelled it, nothing is raised, and the caller
             reports that end instead.
     """
-    if status != "open" and not (is_final and status == "cancelled"):
+    is_cancelled_by_end = is_final and status == "cancelled"
+    if status != "open" and not is_cancelled_by_end:
         raise RequestClosedError(run_id, request_id, status, decided_by(status, answered))
 
 
@@ -145,17 +132,18 @@ def _find_request(transition: Transition, request_id: str | None, kinds: tuple[s
     raise RequestNotFoundError(state.id, request_id, kind)
 
 
-def _answerable_request(
-    transition: Transition, command: _Answer, kinds: tuple[str, ...], seen: str | None = None
-) -> tuple[RequestState, str] | None:
-    """Find the request that a command is for, check that it can be answered, and return it with the actor's key.
+def answerable_request(
+    transition: Transition, command: _RequestCommand, kinds: tuple[str, ...], seen: str | None = None
+) -> RequestState | None:
+    """Find the request that a command is for, check that it can be answered, and return it.
 
     A closed approval is returned too if the actor has voted on it, so that repeating a vote is harmless. If the
-    request's deadline has passed, it is expired here, `transition.error` is set, and None is returned.
+    request's deadline has passed, it is expired here, `transition.error` is set, and None is returned. The caller
+    must then return without raising, so that the expiry is committed.
 
     Raises:
         RequestClosedError: the request is closed.
-        StaleRequestError: `seen` is given, and is not the current version of the request.
+        StaleRequestError: `seen`, the version that the person was shown, is given and is not the current version.
     """
     check_person(command.by)
     eligibility = Eligibility() if isinstance(command, Deliver) else command.eligibility
@@ -166,7 +154,7 @@ def _answerable_request(
         responses = decode(request.responses)
         decider = decided_by(request.status, [response["by"] for response in responses])
         if any(eligibility.key(response["by"]) == person for response in responses) and request.kind == "approval":
-            return request, person
+            return request
         raise RequestClosedError(state.id, request.id, request.status, decider)
     if request.expires_at is not None and transition.now >= request.expires_at:
         expire(transition, request)
@@ -174,10 +162,10 @@ def _answerable_request(
         return None
     if seen is not None and seen not in (f"{request.revision}:{request.digest}", request.digest):
         raise StaleRequestError(state.id, request.id, seen[:90], f"{request.revision}:{request.digest}")
-    return request, person
+    return request
 
 
-def _voter_slot(transition: Transition, request: RequestState, command: Vote | Respond | Delegate) -> VoterSlot:
+def require_voter_slot(transition: Transition, request: RequestState, command: Vote | Respond | Delegate) -> VoterSlot:
     """Return the voter slot from which the command's actor answers.
 
     Raises:
@@ -194,12 +182,15 @@ def _voter_slot(transition: Transition, request: RequestState, command: Vote | R
 
 
 def _response_record(
-    transition: Transition, slot: VoterSlot, by: str, approved: bool | None, reason: str | None
+    transition: Transition, slot: VoterSlot, by: str, *, approved: bool | None = None, reason: str | None = None
 ) -> dict[str, Any]:
     """Return an entry for `RequestState.responses`. `approved` is None unless it is a vote on an approval."""
-    record = {"by": by, "approved": approved, "reason": reason, "at": to_iso(transition.now)}
-    record |= {} if identity(slot.name) == identity(by) else {"onBehalfOf": slot.name}
-    return record if slot.group is None else {**record, "group": slot.group}
+    record: dict[str, Any] = {"by": by, "approved": approved, "reason": reason, "at": to_iso(transition.now)}
+    if identity(slot.name) != identity(by):
+        record["onBehalfOf"] = slot.name
+    if slot.group is not None:
+        record["group"] = slot.group
+    return record
 
 
 def vote(transition: Transition, command: Vote) -> None:
@@ -223,12 +214,12 @@ def _vote_on_interrupt(transition: Transition, interrupt: RequestState, command:
     if has_answered and interrupt.answer == answer:
         transition.reply = interrupt
         return
-    if _answerable_request(transition, command, ("approval",), command.seen) is None:
+    if answerable_request(transition, command, ("approval",), command.seen) is None:
         return
     request = escalate_if_due(transition, interrupt)
-    slot = _voter_slot(transition, request, command)
+    slot = require_voter_slot(transition, request, command)
     answer = _checked_answer(transition, request, request.schema or "{}", answer)
-    response = _response_record(transition, slot, command.by, None, command.reason)
+    response = _response_record(transition, slot, command.by, reason=command.reason)
     _close_with_answer(transition, request, response, answer, {"reason": command.reason})
 
 
@@ -236,32 +227,33 @@ def _vote_on_approval(transition: Transition, approval: RequestState, command: V
     """Record a vote, with its edit of the payload if it has one, and close the approval if the votes decide it."""
     command = edits.without_stale_fields(approval, command)
     version = edits.version_meant(approval, command)
-    ready = _answerable_request(transition, command, ("approval",), version)
-    if ready is None:
+    request = answerable_request(transition, command, ("approval",), version)
+    if request is None:
         return
-    request, person = ready
     if command.channel is not None and command.channel not in decode(request.channels):
         raise ChannelNotAllowedError(transition.state.id, request.id, command.channel)
-    edited_payload = (
-        None if command.value is None or edits.is_current_payload(request, command.value) else command.value
-    )
-    if edited_payload is None and _has_voted(transition, request, person, command):
+    edited_payload = command.value
+    if edited_payload is not None and edits.is_current_payload(request, edited_payload):
+        edited_payload = None
+    if edited_payload is None and _has_voted(transition, request, command):
         transition.reply = request
         return
+
     request = escalate_if_due(transition, request)
-    # Votes on the payload before an edit do not count, and do not occupy a slot.
-    slot = _voter_slot(transition, request if edited_payload is None else request._replace(responses="[]"), command)
-    if edited_payload is not None:
+    if edited_payload is None:
+        slot = require_voter_slot(transition, request, command)
+    else:
+        # Votes on the payload before an edit do not count, and do not occupy a slot.
+        slot = require_voter_slot(transition, request._replace(responses="[]"), command)
         request = _edit_payload(transition, request, command, edited_payload)
-    response = _response_record(transition, slot, command.by, command.approved, command.reason)
-    responses = [*decode(request.responses), response if edited_payload is None else {**response, "changed": True}]
-    rules, vote_status = parse_rules(request.rules), "approved" if command.approved else "rejected"
-    approvers = decode(request.approvers)
-    approvers = [*approvers, *rules.escalate_to] if approvers else []
-    verdict = verdict_of(
-        responses, approvers, required_approvals_of(request), request.threshold, rules.excluded, request.at_sign
-    )
+    response = _response_record(transition, slot, command.by, approved=command.approved, reason=command.reason)
+    if edited_payload is not None:
+        response["changed"] = True
+    responses = [*decode(request.responses), response]
+    verdict = _verdict_on(request, responses)
+
     request = request._replace(responses=encode(responses))
+    vote_status = "approved" if command.approved else "rejected"
     data = {"requestId": request.id, "by": command.by, "vote": vote_status, "reason": command.reason}
     if verdict is not None:
         close(transition, request, verdict, data)
@@ -271,13 +263,24 @@ def _vote_on_approval(transition: Transition, approval: RequestState, command: V
         transition.reply = request
 
 
-def _has_voted(transition: Transition, request: RequestState, person: str, command: Vote) -> bool:
+def _verdict_on(approval: RequestState, responses: list[dict[str, Any]]) -> str | None:
+    """Return whether `responses` make an approval ``approved`` or ``rejected``; None while it is undecided."""
+    rules = parse_rules(approval.rules)
+    approvers = decode(approval.approvers)
+    if approvers:  # An empty list means that anyone may vote, and must stay empty.
+        approvers = [*approvers, *rules.escalate_to]
+    required = required_approvals_of(approval)
+    return verdict_of(responses, approvers, required, approval.threshold, rules.excluded, approval.at_sign)
+
+
+def _has_voted(transition: Transition, request: RequestState, command: Vote) -> bool:
     """Return whether the person has already cast this same vote.
 
     Raises:
         VoteConflictError: the person has cast the opposite vote.
     """
     key = command.eligibility.key
+    person = key(command.by)
     previous = next(
         (response["approved"] for response in decode(request.responses) if key(response["by"]) == person), None
     )
@@ -304,40 +307,56 @@ def _edit_payload(transition: Transition, request: RequestState, command: Vote, 
 
 def respond(transition: Transition, command: Respond) -> None:
     """Close an input or an attention request with an answer."""
-    # A restored run has a hold beside its other requests, so the answer itself has to show which one is meant.
     if command.request_id is None and attention_for(transition.state, RESTORED):
-        candidates = [
-            candidate
-            for candidate in transition.state.requests
-            if candidate.is_open and candidate.kind in ("input", "attention")
-        ]
-        request_ids = request_ids_meant_by(
-            decode(command.answer), {candidate.id: decode(candidate.payload) for candidate in candidates}
-        )
-        command = command._replace(request_id=request_ids[0] if len(request_ids) == 1 else None)
-    ready = _answerable_request(transition, command, ("input", "attention"), command.seen)
-    if ready is None:
+        command = command._replace(request_id=_request_id_in_restored_run(transition, command.answer))
+    request = answerable_request(transition, command, ("input", "attention"), command.seen)
+    if request is None:
         return
-    request = escalate_if_due(transition, ready[0])
-    slot, answer = _voter_slot(transition, request, command), command.answer
+    request = escalate_if_due(transition, request)
+    slot = require_voter_slot(transition, request, command)
+
+    answer = command.answer
     if request.kind == "attention":
-        if len(command.answer) > limits.PAYLOAD_BYTES:
-            size = len(command.answer)
+        if len(answer) > limits.PAYLOAD_BYTES:
+            size = len(answer)
             raise LimitExceededError("answer to an attention request", size, "PAYLOAD_BYTES", limits.PAYLOAD_BYTES)
-        _check_attention_answer(transition, request, decode(command.answer))
+        _check_attention_answer(transition, request, decode(answer))
     elif request.schema is not None:
         answer = _checked_answer(transition, request, request.schema, answer)
-    _close_with_answer(transition, request, _response_record(transition, slot, command.by, None, None), answer, {})
+    response = _response_record(transition, slot, command.by)
+    _close_with_answer(transition, request, response, answer, {})
+
     if spending.is_for_budget(request):
         spending.raise_budget(transition, request, decode(command.answer))
-    # The person accepts a record for a call that has changed. With "alike", that covers all calls that the same edit of
-    # the code has changed.
     if request.kind == "attention" and _action(decode(command.answer)) == "accept":
-        payload = decode(request.payload)
-        call, decoded_answer = payload["accept"], decode(command.answer)
-        is_for_all = isinstance(decoded_answer, dict) and decoded_answer.get("alike") is True and "edit" in payload
-        data = {"by": command.by, "edit": payload["edit"]} if is_for_all else {"by": command.by}
-        transition.emit("record.accepted", data, payload["key"], call["name"], digest=call["digest"])
+        _accept_record(transition, request, command)
+
+
+def _request_id_in_restored_run(transition: Transition, answer: str) -> str | None:
+    """Return the id of the request that an answer without an id is meant for; None if that is ambiguous.
+
+    A run in a restored backup is held by an attention request beside its other requests (see `_store/restore.py`), so
+    the answer itself has to show which request is meant.
+    """
+    candidates = [
+        request for request in transition.state.requests if request.is_open and request.kind in ("input", "attention")
+    ]
+    request_ids = request_ids_meant_by(decode(answer), {request.id: decode(request.payload) for request in candidates})
+    return request_ids[0] if len(request_ids) == 1 else None
+
+
+def _accept_record(transition: Transition, request: RequestState, command: Respond) -> None:
+    """Record that a person lets replay use a recorded outcome, although the call in the code has changed.
+
+    With ``"alike": true`` in the answer, that covers all calls that the same edit of the code has changed.
+    """
+    payload = decode(request.payload)
+    call = payload["accept"]
+    answer = decode(command.answer)
+    data = {"by": command.by}
+    if isinstance(answer, dict) and answer.get("alike") is True and "edit" in payload:
+        data["edit"] = payload["edit"]
+    transition.emit("record.accepted", data, payload["key"], call["name"], digest=call["digest"])
 
 
 def _checked_answer(transition: Transition, request: RequestState, schema_json: str, answer: str) -> str:
@@ -348,14 +367,16 @@ def _checked_answer(transition: Transition, request: RequestState, schema_json: 
     Raises:
         InvalidAnswerError: the answer does not fit.
     """
-    # Workflow code always has a type, even if an earlier release stored its schema without marking that.
+    # A request with a position comes from workflow code, which always validates the answer with a Python type, even if
+    # an earlier release stored its schema without marking that.
     strictness = Strictness.WHOLE if request.position is None else Strictness.TYPE
     value, schema = decode(answer), decode(schema_json)
     problems = problems_in(value, schema, strictness)
     # A large answer is already stored under its digest, so it cannot be rewritten.
     if problems and isinstance(schema, dict) and schema.get(FROM_TYPE) is True and not is_large(answer):
         value = with_iso_durations(value, schema)
-        answer, problems = encode(value) + metadata_of(answer), problems_in(value, schema, strictness)
+        answer = encode(value) + metadata_of(answer)
+        problems = problems_in(value, schema, strictness)
     if problems:
         raise InvalidAnswerError(transition.state.id, request.id, problems)
     return answer
@@ -363,115 +384,21 @@ def _checked_answer(transition: Transition, request: RequestState, schema_json: 
 
 def deliver(transition: Transition, command: Deliver) -> None:
     """Deliver a message to the request that waits for it, unless that request has expired."""
-    ready = _answerable_request(transition, command, ("message",))
-    if ready is not None:
-        response = _response_record(transition, VoterSlot(command.by), command.by, None, None)
-        arrival = command.sent
-        sent = {} if arrival is None else {"sent": {"at": arrival.at, "afterEvent": arrival.after_event}}
-        _close_with_answer(transition, ready[0], response, command.value, {"message": command.number, **sent})
-
-
-def delegate(transition: Transition, command: Delegate) -> None:
-    """Let another person answer on an approver's behalf. This replaces the approver's earlier delegation, if any."""
-    ready = _answerable_request(transition, command, ("approval", "input"))
-    if ready is None:
+    request = answerable_request(transition, command, ("message",))
+    if request is None:
         return
-    request, person = ready
-    check_person(command.to)
-    run_id, key = transition.state.id, command.eligibility.key
-    delegate_key = key(command.to)
-    if request.at_sign != "person":
-        check_not_group(command.to)
-    if not request.is_open:
-        raise RequestClosedError(run_id, request.id, request.status)
-    request = escalate_if_due(transition, request)
-    approvers, slot = tuple(decode(request.approvers)), _voter_slot(transition, request, command)
-    if not approvers:
-        raise InvalidOptionError("to", f"request {request.id} names no approvers, so anyone may answer it already")
-    if person in command.eligibility.disabled:
-        why = "does not have the role approver, so a delegate's answer would not count"
-        raise NotAnApproverError(run_id, request.id, command.by, approvers, why)
-    if not slot.is_own(command.by):
-        why = f"answers for {slot.name}, and cannot hand that on"
-        raise NotAnApproverError(run_id, request.id, command.by, approvers, why)
-    rules = parse_rules(request.rules)
-    other_delegations = tuple(
-        delegation for delegation in rules.handed if delegation.reassigned or key(delegation.by) != person
-    )
-    # The delegate must be neither excluded nor able to answer already, since each person answers only once. Being
-    # somebody's deputy does not count here.
-    without_delegation = request._replace(rules=encode_rules(rules._replace(handed=other_delegations)))
-    target_slot = voter_slot_of(without_delegation, command.to, command.eligibility._replace(deputy_for=frozenset()))
-    if target_slot is not DenialReason.NOT_NAMED or delegate_key == person:
-        why = target_slot.value if isinstance(target_slot, DenialReason) else "may answer this already"
-        raise InvalidOptionError("to", "must be another person" if delegate_key == person else f"{command.to} {why}")
-    delegations = (*other_delegations, StoredDelegation(command.by, command.to, command.reason))
-    request = request._replace(rules=encode_rules(rules._replace(handed=delegations)))
-    transition.put_request(request)
-    data = {"requestId": request.id, "by": command.by, "to": command.to, "reason": command.reason}
-    transition.emit("request.delegated", data, request.position, request.kind)
-    transition.reply = request
-
-
-def reassign(transition: Transition, command: Reassign) -> None:
-    """Move an approver's slot to another person. Stored as a delegation, so the approvers still match the code."""
-    ready = _answerable_request(transition, command, ("approval", "input"))
-    if ready is None:
-        return
-    request, key = ready[0], command.eligibility.key
-    for name in (command.old, command.to):
-        check_person(name)
-    check_not_group(command.to)
-    if not request.is_open:
-        raise RequestClosedError(transition.state.id, request.id, request.status)
-    if key(command.old) == key(command.to):
-        raise InvalidOptionError("to", "must be another person")
-    if request.approvers == "[]":
-        raise InvalidOptionError("to", f"request {request.id} names no approvers, so anyone may answer it already")
-    request = escalate_if_due(transition, request)
-    rules = parse_rules(request.rules)
-    # Repeating the same reassignment changes nothing.
-    if any(
-        delegation.reassigned and (key(delegation.by), key(delegation.to)) == (key(command.old), key(command.to))
-        for delegation in rules.handed
-    ):
-        transition.reply = request
-        return
-    slot = voter_slot_to_reassign(request, command.old, command.eligibility)
-    if isinstance(slot, DenialReason):
-        why = "" if slot is DenialReason.NOT_NAMED else slot.value
-        raise NotAnApproverError(transition.state.id, request.id, command.old, tuple(decode(request.approvers)), why)
-
-    def is_replaced(delegation: StoredDelegation) -> bool:
-        return (
-            identity(delegation.by) == identity(slot.name)
-            if delegation.reassigned
-            else key(delegation.by) == key(slot.name)
-        )
-
-    delegations = tuple(delegation for delegation in rules.handed if not is_replaced(delegation))
-    if key(slot.name) != key(command.to):  # Otherwise the slot returns to the approver whom the request names.
-        without_delegation = request._replace(rules=encode_rules(rules._replace(handed=delegations)))
-        target_slot = voter_slot_of(
-            without_delegation, command.to, command.eligibility._replace(deputy_for=frozenset())
-        )
-        if target_slot not in (DenialReason.NOT_NAMED, DenialReason.REASSIGNED):
-            why = (
-                target_slot.value
-                if isinstance(target_slot, DenialReason)
-                else "may answer this already, and has only one answer"
-            )
-            raise InvalidOptionError("to", f"{command.to} {why}")
-        delegations = (*delegations, StoredDelegation(slot.name, command.to, command.reason, reassigned=True))
-    request = request._replace(rules=encode_rules(rules._replace(handed=delegations)))
-    transition.put_request(request)
-    data = {"requestId": request.id, "by": command.old, "to": command.to, "reason": command.reason}
-    transition.emit("request.delegated", {**data, "reassignedBy": command.by}, request.position, request.kind)
-    transition.reply = request
+    response = _response_record(transition, VoterSlot(command.by), command.by)
+    data: dict[str, Any] = {"message": command.number}
+    if command.sent is not None:
+        data["sent"] = {"at": command.sent.at, "afterEvent": command.sent.after_event}
+    _close_with_answer(transition, request, response, command.value, data)
 
 
 def add_starters(transition: Transition, command: AddStarters) -> None:
-    """Add starters to the run and its children. Four-eyes requests exclude them, including those already open."""
+    """Add people to the *starters* of the run and its children: those who count as having started the run.
+
+    A request with ``four_eyes`` excludes the starters, even if it is already open.
+    """
     state = transition.state
     new_starters = tuple(name for name in command.names if name not in transition.policy.starters)
     if not new_starters or state.is_final:
@@ -479,7 +406,7 @@ def add_starters(transition: Transition, command: AddStarters) -> None:
     transition.set(policy=with_starters(state.policy, (*transition.policy.starters, *new_starters)))
     transition.emit("run.joined", {"by": list(new_starters)})
     for request in state.requests:
-        if request.is_open and request.topic is None:
+        if request.is_open and request.topic is None:  # A request with a topic waits for a message, not for people.
             rules = parse_rules(request.rules)._replace(starters=transition.policy.starters)
             # Votes that the new starters have cast, or that were cast on their behalf, no longer count.
             excluded = set(map(name_key, (*new_starters, *command.aliases) if rules.four_eyes else ()))
@@ -522,7 +449,8 @@ def _check_attention_answer(transition: Transition, request: RequestState, answe
     if "accept" in (decode(request.payload) or ()):
         allowed.append("accept")
     action = _action(answer)
-    if action not in allowed or (action == "skip" and (not isinstance(answer, dict) or "value" not in answer)):
+    has_value = isinstance(answer, dict) and "value" in answer
+    if action not in allowed or (action == "skip" and not has_value):
         choices = " or ".join({"skip": '{"action": "skip", "value": ...}'}.get(name, f'"{name}"') for name in allowed)
         raise InvalidAnswerError(transition.state.id, request.id, (("$", f"must be {choices}"),))
 
@@ -530,100 +458,3 @@ def _check_attention_answer(transition: Transition, request: RequestState, answe
 def _action(answer: Any) -> Any:
     """Return the action of an answer to an attention request, given as ``"retry"`` or as ``{"action": "retry"}``."""
     return answer.get("action") if isinstance(answer, dict) else answer
-
-
-def try_new_code(transition: Transition, command: TryNewCode) -> None:
-    """Cancel the attention request about a code mismatch, once there is a code version that has not been tried."""
-    for request in transition.state.requests:
-        tried = (
-            tried_codes(decode(request.payload) or {}) if request.holds_run and request.kind == "attention" else None
-        )
-        if tried is not None and command.code not in tried:
-            close(transition, request, "cancelled", {"requestId": request.id, "code": command.code})
-
-
-def close(transition: Transition, request: RequestState, status: str, data: dict[str, Any]) -> None:
-    """Close a request with a status, and let its run continue. `data` has the fields of the ``request.closed`` event.
-
-    A request from the code or an attention request wakes the run. A gate that was rejected, or expired without being
-    approved, cancels the run if its `on_reject` says so. Any other gate resumes the run's descendants, unless they have
-    another reason to stay paused.
-    """
-    is_answer = transition.state.open_requests > 1 and status in DECIDED_BY_PEOPLE and request.topic is None
-    if is_answer and (restore_hold := attention_for(transition.state, RESTORED)) and restore_hold.key > request.key:
-        # The request was open in the backup, and showed a warning about the restore. So answering it also lifts the
-        # restore's hold.
-        close(transition, restore_hold, "cancelled", {"requestId": restore_hold.id})
-    request = request._replace(status=status, closed_at=transition.now)
-    transition.put_request(request)
-    number = transition.emit("request.closed", {**data, "outcome": status}, request.position, request.kind)
-    transition.reply = request
-    if transition.state.cancel == "cancelling":
-        transition.set(cancel_deadline=completion.cleanup_deadline(transition))
-    if request.position is not None:
-        transition.wake(number)
-    elif request.kind == "attention":
-        transition.set(deaths=0)
-        if transition.state.attempt:  # A pending run keeps waiting for its start.
-            transition.wake(number)
-    elif request.on_reject == "cancel" and (status == "rejected" or (status == "expired" and not request.auto_approve)):
-        reason = data.get("reason") or ("a gate expired" if status == "expired" else "a gate was rejected")
-        completion.cancel(transition, Cancel(data.get("by") or "expiry", reason, following=True))
-        transition.reply = request
-    elif transition.state.pause_at is None:
-        propagate_pause(transition)
-
-
-def expire(transition: Transition, request: RequestState) -> None:
-    """Close a request that was not decided in time."""
-    close(transition, request, "expired", {"requestId": request.id})
-
-
-def escalate_if_due(transition: Transition, request: RequestState) -> RequestState:
-    """Add the escalation approvers to an open request if that is due, and return the request as it then is.
-
-    Answers call this too, so that an escalation applies even if no worker has fired its timer yet.
-    """
-    escalate_at = escalates_at(request.rules) if request.is_open else None
-    if escalate_at is None or transition.now < escalate_at:
-        return request
-    rules = parse_rules(request.rules)
-    request = request._replace(
-        approvers=encode([*decode(request.approvers), *rules.escalate_to]),
-        rules=encode_rules(rules._replace(escalated=True)),
-    )
-    transition.put_request(request)
-    data = {"requestId": request.id, "to": list(rules.escalate_to)}
-    transition.emit("request.escalated", data, request.position, request.kind)
-    return request
-
-
-def reject_answer(transition: Transition, command: RejectAnswer) -> None:
-    """Reopen a request whose answer the worker cannot use, with the problem as its message.
-
-    The request gets a new revision, and loses its responses and any edit. It stays closed if the run is cancelling,
-    unless it is an attention request that the cleanup has opened.
-    """
-    transition.fence(command.epoch)
-    state = transition.state
-    request = next((loaded for loaded in state.requests if loaded.id == command.request_id), None)
-    if request is None:
-        raise RequestNotFoundError(state.id, command.request_id, "input")
-    is_ended_by_cancel = state.cancel == "cancelling" and (
-        request.kind != "attention" or request.opened_at < (state.cancel_at or 0)
-    )
-    if request.status not in ("answered", "approved") or is_ended_by_cancel:
-        return
-    # A cleanup has no deadline while a request is open.
-    transition.set(cancel_deadline=None)
-    problem = command.message[: limits.TEXT_CHARACTERS]
-    request = edits.without_edit(request)._replace(
-        status="open",
-        closed_at=None,
-        responses="[]",
-        revision=request.revision + 1,
-        message=with_problem(request.message, problem),
-    )
-    transition.put_request(request)
-    data = {"requestId": request.id, "revision": request.revision, "message": problem}
-    transition.emit("request.reopened", data, request.position, request.kind)

@@ -15,6 +15,7 @@ from itertools import product
 from typing import Final, TypeAlias
 
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.close_request import DECIDED_BY_PEOPLE
 from osprotocol._lifecycle.notices import (
     LIKE_VETO,
     Notice,
@@ -23,7 +24,6 @@ from osprotocol._lifecycle.notices import (
     with_problem,
 )
 from osprotocol._lifecycle.state import Decision, Event, RequestState, RunState
-from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
 from osprotocol._store.rows import LogRow
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode

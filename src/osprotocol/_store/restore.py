@@ -16,6 +16,7 @@ from typing import Any
 
 from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.close_request import DECIDED_BY_PEOPLE
 from osprotocol._lifecycle.edits import shown_digest
 from osprotocol._lifecycle.formats import STEP_LIMITS
 from osprotocol._lifecycle.holds import RESTORED, attention_for
@@ -28,7 +29,6 @@ from osprotocol._lifecycle.notices import (
 )
 from osprotocol._lifecycle.schedules import tick_of
 from osprotocol._lifecycle.state import RunState
-from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode

@@ -28,6 +28,7 @@ def is_position_of_interrupt(position: str | None) -> bool:
 @cache
 def _branches() -> frozenset[int]:
     """Return the branch numbers that those releases gave to the calls from `_calls`."""
+    # The first five bytes of the digest are the 40 bits below `HOSTED`, the lowest branch number inside `ctx.host`.
     return frozenset(HOSTED + int.from_bytes(sha256(call.encode()).digest()[:5]) for call in _calls())
 
 

@@ -16,13 +16,13 @@ from functools import partial
 from typing import Any, ClassVar, NamedTuple
 
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.close_request import DECIDED_BY_PEOPLE
 from osprotocol._lifecycle.formats import SAFE_RECOVERY, STABLE_REPLAY
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.request_checks import (
     check_config,
 )
 from osprotocol._lifecycle.state import Event, RequestState
-from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
 from osprotocol._runtime.calls.compare import type_mismatch
 from osprotocol._runtime.calls.describe import (
     Arguments,
