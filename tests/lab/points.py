@@ -74,7 +74,7 @@ CALLS = (
     Call("a step executes", Try, "execute"),
     Call("a record is queued", Journal, "record"),
     Call("a command is queued", WriteBuffer, "send"),
-    Call("a retry of a step is judged", execute, "plan_retry"),
+    Call("a retry of a step is judged", execute, "schedule_retry"),
     Call("a child is started", run_child, "_start_child"),
     Call("a child's outcome is read", outcomes, "read_outcomes"),
     Call("the logs are flushed", RunLogs, "flush"),

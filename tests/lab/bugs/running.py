@@ -170,7 +170,7 @@ BUGS = (
         "a child is started again",
         "after a restart the same work is done by two child runs",
         "_runtime/operations/children/run_child.py",
-        "        child.id = previous_id\n        return None\n    # A retry",
+        "        return _AdoptedRun(previous_id)\n    # A retry",
         "        return None\n    # A retry",
         Cases("golden", 24),
         r"child of .*waits for",

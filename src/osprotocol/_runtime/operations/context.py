@@ -167,7 +167,7 @@ class EmbeddedContext(Context):
             # Record how long the run has been paused so far, because only later pauses postpone the end.
             paused_us, event_number = attempt.claim.state.paused_us, attempt.claim.last_seen_event + 1
             value = encode({"until": ends_at, "paused": paused_us})
-            attempt.journal.record(c.Entry("sleep.started", position, "sleep", str(length_ms), None, value))
+            attempt.journal.record(c.Entry("sleep.started", position, "sleep", str(length_ms), value=value))
         wait = Wait()
         completed_entry = c.Entry("sleep.completed", position, "sleep", str(length_ms))
         attempt.outcome_queue.add_timer(ends_at, paused_us, event_number, branch, wait, completed_entry)
@@ -493,25 +493,25 @@ def recorded_value(
         attempt.stop_if_unclaimed("it has passed that position")
         raise Unwind
     # In runs of releases up to 0.2.0, the key is just the position, and is not stored.
-    key, generated_values = None if key == position else key, attempt.caller.generated_values
+    if key == position:
+        key = None
     reusable = attempt.history.reusable.take(position, "value", name, key)
-    if (
-        reusable is not None
-        and reusable.position != position
-        and not (generated_values and generated_values.unconfirmed_checksums)
-    ):
-        reusable = None
+    if reusable is not None and reusable.position != position:
+        # Use a value from another position only while calls of the earlier attempt may still depend on it.
+        generated_values = attempt.caller.generated_values
+        if not (generated_values and generated_values.unconfirmed_checksums):
+            reusable = None
     value = compute() if reusable is None else reusable.last.value or "0"
-    attempt.journal.record(c.Entry("value.recorded", position, name, key, None, value))
+    attempt.journal.record(c.Entry("value.recorded", position, name, key, value=value))
     return value
 
 
 def _check_unpacked(method_name: str, operations: Sequence[object]) -> None:
     """Reject a `ctx.gather` or `ctx.first` that got its operations as one list or generator, without ``*``."""
     first_argument = operations[0] if operations else None
-    if not isinstance(first_argument, list | tuple | set | ValuesView | Iterator) or inspect.isawaitable(
-        first_argument
-    ):
+    if not isinstance(first_argument, list | tuple | set | ValuesView | Iterator):
+        return
+    if inspect.isawaitable(first_argument):
         return
     if not isinstance(first_argument, Iterator):
         discard(first_argument)  # or they would be reported as a missing `await`

@@ -17,6 +17,7 @@ from osprotocol._introspection.call_sites import called
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.calls import ANSWERED, Outcome, answer_text
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
+from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
@@ -56,6 +57,7 @@ def publish(attempt: Attempt, values: dict[str, Any]) -> None:
 
 def _write_state(name: str, text: str, journal: Journal) -> None:
     """Record the JSON `text` of one published value, unless the newest record of that name is the same."""
+    # The record also says which fields are secret, so that readers can redact them.
     secrets = notes_in(text).get(SECRETS)
     head = f'{{"schema":{encode(secrets)},"value":' if secrets else '{"value":'
     record = with_last_field(head, _storable(journal.write_buffer, text))
@@ -93,9 +95,6 @@ class _ReceivedCall(Call[Any]):
     def _answer(self, branch: Branch, outcome: Outcome, value: Any) -> None:
         """Store the answer to the call. If the journal already has an answer, compare the two instead.
 
-        The stored answer always stands, because the caller may have received it. Another value causes a warning. A
-        reply in place of a rejection, or the reverse, is a mismatch, unless an earlier attempt gave the stored answer.
-
         Raises:
             InvalidOptionError: this pass has already answered the call.
             Unwind: the run has stopped with a mismatch.
@@ -106,35 +105,52 @@ class _ReceivedCall(Call[Any]):
         text = dump_undeclared(value, f"answer to call {name!r}", "reply")
         del attempt.local(_OpenCalls)[message_number]
         stored_answer = attempt.history.call_answers.get(message_number)
-        # Another branch has called `ctx.continue_with`, so whatever this branch did for the call is lost. The caller
-        # must not be led to believe that the call was handled.
-        if (
-            stored_answer is None
-            and attempt.cursor.continue_positions
-            and attempt.cursor.is_beside_continue(branch.position)
-        ):
-            attempt.journal.after_replay(
-                message_number, partial(_withhold_answer, name, message_number, attempt.write_buffer)
-            )
-        elif stored_answer is None:
-            attempt.journal.after_replay(
-                message_number, partial(_write_answer, name, message_number, outcome, text, attempt.write_buffer)
-            )
-        elif (stored_outcome := decode(stored_answer.value)["outcome"]) not in (outcome, "ended"):
-            stored_words, current_words = (
-                "a reply" if kind == "replied" else "a rejection" for kind in (stored_outcome, outcome)
-            )
-            problem = f"The caller of {name!r} has received {stored_words}, but the code now gives {current_words}"
-            if stored_answer.number < attempt.history.retry_event_number:
-                attempt.claim.warn_once(f"{problem}, after a retry. The first answer stands.")
-            else:
-                attempt.stop_for_mismatch(
-                    Difference(f"call {message_number}", stored_words, current_words, problem, {})
-                )
-                raise Unwind
-        elif stored_outcome == "replied" and _has_reply_changed(stored_answer.value or "", text, value):
-            problem = f"The caller of {name!r} has received another reply than the code now gives"
-            attempt.claim.warn_once(f"{problem}. The first reply stands; compute it in a step to keep it.")
+        if stored_answer is None:
+            self._store_answer(branch, outcome, text)
+        else:
+            self._compare_with(stored_answer, outcome, text, value)
+
+    def _store_answer(self, branch: Branch, outcome: Outcome, text: str) -> None:
+        """Write the call's first answer, whose JSON is `text`, once the replay is over."""
+        attempt, cursor = self._attempt, self._attempt.cursor
+        if cursor.continue_positions and cursor.is_beside_continue(branch.position):
+            # Another branch has called `ctx.continue_with`, so whatever this branch did for the call is lost. The
+            # caller must not be led to believe that the call was handled.
+            write = partial(_withhold_answer, self._name, self._number, attempt.write_buffer)
+        else:
+            write = partial(_write_answer, self._name, self._number, outcome, text, attempt.write_buffer)
+        attempt.journal.after_replay(self._number, write)
+
+    def _compare_with(self, stored_answer: Event, outcome: Outcome, text: str, value: Any) -> None:
+        """Warn, or stop the run, if the code now answers differently. `text` is the JSON of its answer `value`.
+
+        The stored answer always stands, because the caller may have received it. Another value causes a warning. A
+        reply in place of a rejection, or the reverse, is a mismatch, unless an earlier attempt gave the stored answer.
+
+        Raises:
+            Unwind: the run has stopped with a mismatch.
+        """
+        attempt, name = self._attempt, self._name
+        stored_outcome = decode(stored_answer.value)["outcome"]
+        if stored_outcome == "ended":
+            return  # the caller has received no answer of the code's
+        if stored_outcome == outcome:
+            if outcome == "replied" and _has_reply_changed(stored_answer.value or "", text, value):
+                problem = f"The caller of {name!r} has received another reply than the code now gives"
+                attempt.claim.warn_once(f"{problem}. The first reply stands; compute it in a step to keep it.")
+            return
+        stored_words, current_words = _words_for(stored_outcome), _words_for(outcome)
+        problem = f"The caller of {name!r} has received {stored_words}, but the code now gives {current_words}"
+        is_from_earlier_attempt = stored_answer.number < attempt.history.retry_event_number
+        if is_from_earlier_attempt:
+            attempt.claim.warn_once(f"{problem}, after a retry. The first answer stands.")
+            return
+        attempt.stop_for_mismatch(Difference(f"call {self._number}", stored_words, current_words, problem, {}))
+        raise Unwind
+
+
+def _words_for(outcome: Outcome) -> str:
+    return "a reply" if outcome == "replied" else "a rejection"
 
 
 def _has_reply_changed(answer: str, text: str, value: Any) -> bool:
@@ -147,7 +163,9 @@ def _has_reply_changed(answer: str, text: str, value: Any) -> bool:
     if (large := large_value_in(answer)) is not None:
         return not has_sets and large.digest != digest(text.encode())
     stored, current = decode(answer)["value"], decode(text)
-    return bool(_unordered(stored) != _unordered(current) if has_sets else stored != current)
+    if has_sets:
+        return bool(_unordered(stored) != _unordered(current))
+    return bool(stored != current)
 
 
 def _unordered(data: Any) -> Any:

@@ -72,15 +72,17 @@ async def await_read(
         Unwind: the run was unloaded during the wait.
     """
     while True:
-        seen_event, results, wait = attempt.claim.last_seen_event, list[T](), Wait()
+        seen_event = attempt.claim.last_seen_event
+        results: list[T] = []  # empty until the result has arrived
+        wait = Wait()
 
-        def then(query_result: T, results: list[T] = results, wait: Wait = wait) -> None:
+        def on_result(query_result: T, results: list[T] = results, wait: Wait = wait) -> None:
             results.append(query_result)
             # If the result arrives immediately, the branch is not suspended, and must not be resumed.
             if branch.wait is wait:
                 attempt.scheduler.resolve(wait)
 
-        start_read(attempt, query, then, is_long=is_long, for_outcome=for_outcome)
+        start_read(attempt, query, on_result, is_long=is_long, for_outcome=for_outcome)
         if not results:
             await attempt.scheduler.wait_on(branch, wait)
         if is_long or seen_event == attempt.claim.last_seen_event:

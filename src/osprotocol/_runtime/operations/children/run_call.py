@@ -96,9 +96,9 @@ class RunCall(OperationCall):
 
     def has_unstable_digest(self) -> bool:
         """Return whether an earlier release may have computed another digest for this same input."""
-        return (
-            type(self.data) is ReorderedJson or Arguments(*self.workflow.parameters.load(self.data)).has_legacy_digest
-        )
+        if type(self.data) is ReorderedJson:  # sorting a set has changed the JSON
+            return True
+        return Arguments(*self.workflow.parameters.load(self.data)).has_legacy_digest
 
     def show(self) -> dict[str, Any]:
         return {"input": decode(self.data)}
@@ -115,9 +115,9 @@ class RunCall(OperationCall):
             self.attempt.write_buffer.require_format(SAFE_RECOVERY)
         state = self.attempt.claim.state
         start = self.attempt.worker.start_command(self.workflow, self.data, self.workflow.run_options)
-        return (
-            start if state.trace_context is None else start._replace(trace_context=under(current_parent_context(state)))
-        )
+        if state.trace_context is None:
+            return start
+        return start._replace(trace_context=under(current_parent_context(state)))
 
 
 def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any], data: bytes) -> bool:
@@ -134,15 +134,15 @@ def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any]
 
 def _stored_input(attempt: Attempt, recorded: Recorded) -> StoredInput | None:
     """Return the input of the run that a record has started; None if there is no such run."""
-    return (
-        None
-        if recorded.run_id is None
-        else attempt.journal.read(_read_stored_input, attempt.worker.store, recorded.run_id)
-    )
+    if recorded.run_id is None:
+        return None
+    return attempt.journal.read(_read_stored_input, attempt.worker.store, recorded.run_id)
 
 
 def _read_stored_input(store: Store, run_id: str) -> StoredInput | None:
     """Return a run's input, or None if the run was deleted."""
     state = store.loop_reader.find(run_id)
-    data = None if state is None else read_input(store.loop_reader.rows, state.key)
-    return None if state is None or data is None else StoredInput(data.decode(), state.input_digest)
+    if state is None:
+        return None
+    data = read_input(store.loop_reader.rows, state.key)
+    return None if data is None else StoredInput(data.decode(), state.input_digest)

@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Mapping
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
@@ -108,13 +108,23 @@ class _ChildCall(RunCall):
         return first_release.is_child_record(self.attempt.claim.state, recorded, self.data)
 
     def load(self, outcome: str) -> object:
-        """Raise an error if a recorded result does not fit the output type. A recorded failure always fits."""
-        return decode(outcome)["status"] != "completed" or self.workflow.output.load(value_in(outcome, "result"))
+        """Raise an error if a recorded result does not fit the output type. A recorded failure always fits.
+
+        This is a hook for matching, which ignores the returned value.
+        """
+        if decode(outcome)["status"] != "completed":
+            return True
+        return self.workflow.output.load(value_in(outcome, "result"))
 
     def entry(self, type: str, value: str) -> c.Entry:
         """Return a journal entry of the given event type for this call."""
         digest = self.stored_digest(lost_race=self.branch.has_lost_to_result)
-        return c.Entry(type, self.position, self.name, digest, None, value)
+        return c.Entry(type, self.position, self.name, digest, value=value)
+
+    @property
+    def _is_awaited(self) -> bool:
+        """Whether the branch still listens for the child's outcome."""
+        return self.position in self.attempt.scheduler.answer_handlers
 
     def deliver_if_ended(self, changes: Mapping[int, Change]) -> None:
         """Deliver the child's outcome if the child has ended.
@@ -137,7 +147,7 @@ class _ChildCall(RunCall):
         """
         attempt = self.attempt
         held_event = next((event for event in attempt.history.held_children if self.id in (event.value or "")), None)
-        if held_event is not None and self.position in attempt.scheduler.answer_handlers and self.branch.has_lost:
+        if held_event is not None and self._is_awaited and self.branch.has_lost:
             entry = self.entry("child.completed", lost_race_outcome(self.id))
             deadline = held_event.at + attempt.cancellation.clock.period_us
             attempt.outcome_queue.add_timer(
@@ -156,21 +166,21 @@ class _ChildCall(RunCall):
         A large result is loaded first. The outcome is dropped if the code no longer waits for it.
         """
         attempt = self.attempt
-        if outcome is not None and needs_loading(outcome):
+        if not outcome:
+            return
+        if needs_loading(outcome):
             start_large_value_read(attempt, outcome, self.deliver)
-        elif (
-            outcome
-            and self.position in attempt.scheduler.answer_handlers
-            and not self._is_cancelled_with_parent(outcome)
-        ):
-            attempt.scheduler.listen(self.position, None)
-            # Outcomes are delivered in the order in which they happened, so look for the event of the child's end.
-            event = attempt.history.take_answer(self.position)
-            if event is not None and self.id in (event.value or ""):
-                moment = Moment(event.at, event.number)
-            else:  # the child ended in an earlier attempt, or its event has not reached this process yet
-                moment = Moment(attempt.worker.clock.now(), attempt.claim.last_seen_event + 1)
-            attempt.outcome_queue.add(moment, self.branch, self.wait, self.entry("child.completed", outcome), outcome)
+            return
+        if not self._is_awaited or self._is_cancelled_with_parent(outcome):
+            return
+        attempt.scheduler.listen(self.position, None)  # stops listening
+        # Outcomes are delivered in the order in which they happened, so look for the event of the child's end.
+        event = attempt.history.take_answer(self.position)
+        if event is not None and self.id in (event.value or ""):
+            moment = Moment(event.at, event.number)
+        else:  # the child ended in an earlier attempt, or its event has not reached this process yet
+            moment = Moment(attempt.worker.clock.now(), attempt.claim.last_seen_event + 1)
+        attempt.outcome_queue.add(moment, self.branch, self.wait, self.entry("child.completed", outcome), outcome)
 
     def _is_cancelled_with_parent(self, outcome: str) -> bool:
         """Return whether the child was cancelled with its parent, whose code then gets the cancel instead.
@@ -289,6 +299,7 @@ async def _ask_if_uncertain(child: _ChildCall) -> c.Entry | None:
     may_repeat = attempt.history.retry_event_number or attempt.matcher.provisional_matches
     if not may_repeat:
         return None
+    # If the person supplies a result, it is appended to this JSON, as the outcome of a child that has no run.
     outcome_for_result = partial(with_last_field, '{"runId":"","status":"completed","error":null,"result":')
     return await ask_before_start(attempt, child.branch, child, child.workflow.output, outcome_for_result)
 
@@ -296,8 +307,11 @@ async def _ask_if_uncertain(child: _ChildCall) -> c.Entry | None:
 async def _pass_boundary(child: _ChildCall, recorded: Recorded | None) -> None:
     """Wait until something new may start.
 
-    If `recorded` is not None, an earlier pass has started the child, which may still be running. Then a cancel makes
-    the cleanup wait for the child. A stop of the branch is usually ignored, so that the caller waits for the child.
+    If `recorded` is not None, an earlier pass has started the child, which may still be running. The wait can then be
+    interrupted in two ways, neither of which may leave the child behind:
+
+    - The run is cancelled. The cancel is raised, and the run's cleanup waits for the child.
+    - The branch is stopped. This function returns normally, so that the caller adopts the child and waits for it.
     """
     attempt = child.attempt
     try:
@@ -313,12 +327,21 @@ async def _pass_boundary(child: _ChildCall, recorded: Recorded | None) -> None:
         child.id = decode(recorded.begun.value)["runId"]
         if child.branch.has_lost:
             child.withdraw()
-        # Later records normally mean that the earlier pass did not wait for the child. But they may also be the cleanup
-        # after a cancel that ended its wait, and that this replay has yet to deliver.
-        is_cancel_ahead = attempt.history.cancel.at is not None and not attempt.cancellation.is_delivered
-        has_waited_until_cancel = is_cancel_ahead and recorded.format >= STOPPED_WORK
-        if attempt.history.has_passed(next_position(child.position)) and not has_waited_until_cancel:
-            raise  # the earlier pass continued without the child
+        if _has_continued_without(child, recorded):
+            raise
+
+
+def _has_continued_without(child: _ChildCall, recorded: Recorded) -> bool:
+    """Return whether an earlier pass left the stopped branch without waiting for its child. A replay must do the same.
+
+    Later records normally prove that. But they may also be the cleanup after a cancel that ended the wait, and that
+    this replay has yet to deliver.
+    """
+    attempt = child.attempt
+    is_cancel_ahead = attempt.history.cancel.at is not None and not attempt.cancellation.is_delivered
+    has_waited_until_cancel = is_cancel_ahead and recorded.format >= STOPPED_WORK  # older formats did not wait
+    has_later_records = attempt.history.has_passed(next_position(child.position))
+    return has_later_records and not has_waited_until_cancel
 
 
 async def _start_or_adopt(child: _ChildCall, earlier: Recorded | None) -> None:
@@ -326,9 +349,11 @@ async def _start_or_adopt(child: _ChildCall, earlier: Recorded | None) -> None:
     attempt = child.attempt
     child.wait = Wait()
     child.note_generated_values()
-    previous = None if earlier is None else await _find_previous(child, child.branch, earlier)
-    if not child.id:
-        _start_child(child, previous)
+    earlier_run = None if earlier is None else await _find_earlier_run(child, earlier)
+    if isinstance(earlier_run, _AdoptedRun):
+        child.id = earlier_run.run_id
+    elif not child.id:  # `_pass_boundary` may have adopted the run
+        _start_child(child, previous=earlier_run)
     attempt.scheduler.listen(child.position, child.deliver_if_ended)
     # From here on, a stop of the branch does not interrupt the wait, and a lost race calls `withdraw`.
     attempt.cancellation.set_draining(child.position, child)
@@ -389,31 +414,39 @@ def _is_withdrawn(end_event: Event) -> bool:
     return outcome["status"] != "completed" and (outcome.get("error") or {}).get("type") == Withdrawn.__name__
 
 
-async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) -> PreviousRun | None:
-    """Return the earlier child run that a new child should continue; None if there is none.
+class _AdoptedRun(NamedTuple):
+    """An existing child run whose outcome the call takes, so that no new child starts."""
 
-    Instead, this may adopt the earlier run by setting `child.id`, so that no new child starts. That happens if the run
-    is recorded at this position, or if it has been retried meanwhile and has completed.
+    run_id: str
+
+
+async def _find_earlier_run(child: _ChildCall, recorded: Recorded) -> _AdoptedRun | PreviousRun | None:
+    """Return the child run that `recorded` names, and what to do with it.
+
+    Returns:
+        An `_AdoptedRun` if the run is recorded at this position, or if it has been retried meanwhile and has completed.
+        Otherwise a `PreviousRun`, which a new child continues. None if the record names no run.
     """
-    attempt = child.attempt
+    attempt, branch = child.attempt, child.branch
     if recorded.begun is None:
         return None
-    previous_id = str(decode(recorded.begun.value)["runId"])
+    started = decode(recorded.begun.value)
+    previous_id = str(started["runId"])
     if child.position in attempt.history.recorded:
-        child.id = previous_id
-        return None
-    # A retry or fork of the parent sets "repeat" if the child has to ask for its approvals again.
-    how = decode(recorded.begun.value).get("repeat", "retry")
+        return _AdoptedRun(previous_id)
+    # A retry or fork of the parent sets "repeat" to "again" or "fork" if the child has to ask for its approvals again.
+    how = started.get("repeat", "retry")
     if how == "fork":
         return PreviousRun(previous_id, how)
     newest = await await_read(attempt, branch, lambda reader: last_successor(reader.find, previous_id))
     # Continue the newest retry of the child. If that belongs to another parent, its decisions do not count here.
     if newest is not None and newest.id != previous_id:
-        previous_id, how = newest.id, how if newest.parent in (None, attempt.claim.key) else "again"
+        previous_id = newest.id
+        if newest.parent not in (None, attempt.claim.key):
+            how = "again"
     outcome = (await await_read(attempt, branch, partial(read_outcomes, [previous_id]))).get(previous_id)
     if how == "retry" and outcome is not None and decode(outcome)["status"] == "completed":
-        child.id = previous_id  # a retry of the child has completed meanwhile
-        return None
+        return _AdoptedRun(previous_id)
     return PreviousRun(previous_id, how)
 
 
@@ -422,7 +455,8 @@ def _start_child(child: _ChildCall, previous: PreviousRun | None) -> None:
     attempt, parent = child.attempt, child.attempt.claim.state
     start = child.start_command()
     entry = child.entry("child.started", encode({"runId": start.id}))
-    child.id, is_cleanup = start.id, attempt.cancellation.is_cleaning_up
+    child.id = start.id
+    is_cleanup = attempt.cancellation.is_cleaning_up
 
     def begin(transaction: Transaction) -> Any:
         child.row_key = 0  # this function runs again if its transaction is retried

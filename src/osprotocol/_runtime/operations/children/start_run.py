@@ -35,6 +35,8 @@ _KEY_DIGEST_LENGTH = 12
 class _StartCall(RunCall):
     """One call of `ctx.start`. Its digest covers the input and the idempotency key.
 
+    `differing`, `changed` and `load` are hooks of `OperationCall`, by which a replay compares the call with a record.
+
     Attributes:
         key_digest: a short digest of the idempotency key; empty if the call has no key.
     """
@@ -68,7 +70,7 @@ class _StartCall(RunCall):
 
     def entry(self, type: str, value: Any) -> c.Entry:
         """Return a journal entry of the given event type for this call, with `value` encoded as JSON."""
-        return c.Entry(type, self.position, self.name, self.stored_digest(), None, encode(value))
+        return c.Entry(type, self.position, self.name, self.stored_digest(), value=encode(value))
 
     def result_of(self, outcome: Event | c.Entry) -> str:
         """Return the run id in the record of the call's outcome.
@@ -79,7 +81,7 @@ class _StartCall(RunCall):
         value = decode(outcome.value)
         if outcome.type == "step.completed":
             return str(value)
-        error = IdempotencyConflictError(*value["facts"])
+        error = IdempotencyConflictError(*value["facts"])  # the arguments of the error, as `_commit_start` stores them
         # The code may pass the error's text to a step, so that text must be the same in every release. The advice goes
         # into a note instead.
         error._addition = ""
@@ -106,10 +108,11 @@ async def start_run(
     if recorded is None:
         workflow.output.check()
         # If the call may repeat an earlier one although they differ, a person decides whether to start the run.
-        if (attempt.history.retry_event_number or attempt.matcher.provisional_matches) and (
-            chosen_entry := await ask_before_start(attempt, branch, call, Codec(str, "the id of a run"), str)
-        ):
-            return call.result_of(chosen_entry)
+        may_repeat = attempt.history.retry_event_number or attempt.matcher.provisional_matches
+        if may_repeat:
+            id_codec: Codec[str] = Codec(str, "the id of a run")
+            if chosen_entry := await ask_before_start(attempt, branch, call, id_codec, outcome_of=str):
+                return call.result_of(chosen_entry)
         attempt.worker.check_options(workflow, workflow.run_options)
         if losses:
             report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)

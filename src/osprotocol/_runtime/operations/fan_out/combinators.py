@@ -45,6 +45,16 @@ _OperationFactory: TypeAlias = Callable[[int], Coroutine[Any, Any, Any]]
 class FanOut(BranchGroup):
     """A group of parallel branches, one for each operation. Creating it takes the calling branch's next position.
 
+    The code that creates the group calls `run` once. A group can end early in three ways, which may coincide:
+
+    - `is_stopped`: one of its own branches has failed, won the race or ended the chapter. `run` raises `failure`, if
+      there is one.
+    - `_is_cancelled`: a cancel has reached the calling branch, and is passed on to the branches. `run` raises it.
+    - `_calling_branch.is_stopped`: a group around this one has stopped. If that has cost a branch its outcome
+      (`_lacks_outcomes`), `run` raises `BranchStopped`.
+
+    After either of the first two, waiting branches never start. In every case, `run` waits for the started branches.
+
     Args:
         attempt: the attempt that executes the group.
         branch: the calling branch, which waits for the group.
@@ -59,25 +69,27 @@ class FanOut(BranchGroup):
     def __init__(self, attempt: Attempt, branch: Branch, size: int, *, stops: bool, is_race: bool = False) -> None:
         check_branch_count(size)
         super().__init__(branch.next_position(), size, stops=stops, is_race=is_race)
-        # `_unfinished_count` counts the branches that have not ended, including those that have not started.
-        self._attempt, self._calling_branch, self._unfinished_count = attempt, branch, size
+        self._attempt = attempt
+        self._calling_branch = branch
+        self._unfinished_count = size
+        """How many branches have not ended, including those that have not started."""
         self.outcomes: list[Any] = [None] * size
         self.indexes = None if is_race else range(size)
         self._branches: list[Branch] = []
         self._waiting_indexes: deque[int] = deque()
         """The indexes of the branches that wait for a slot under `max_concurrency`."""
         self._join_wait: Join | None = None
-        # `_is_closed`: a cancel has reached the group, so no more branches start. `_is_interrupted`: a branch has ended
-        # without an outcome because it was stopped or unwound.
-        self._is_closed = self._is_interrupted = False
+        self._is_cancelled = False
+        self._lacks_outcomes = False
+        """Whether a branch has ended without a usable outcome, because it was stopped or unwound."""
 
     async def run(
-        self, make: _OperationFactory, max_concurrency: int | None = None, progress: MapProgress | None = None
+        self, make_operation: _OperationFactory, max_concurrency: int | None = None, progress: MapProgress | None = None
     ) -> list[Any]:
         """Run all branches, and return `outcomes`. If a failure has stopped the group, raise that failure.
 
         Args:
-            make: returns the operation for an index. It is called in the new branch.
+            make_operation: returns the operation for an index. It is called in the new branch.
             max_concurrency: how many branches may run at once; None for no limit.
             progress: counts the branches that have ended.
 
@@ -85,18 +97,23 @@ class FanOut(BranchGroup):
             BranchStopped: a group around this one has stopped the calling branch.
         """
         attempt, branch, position = self._attempt, self._calling_branch, self.position
+        # The user's code in a stopped branch may start no new group. `may_clean_up` is false only in the replay of a
+        # stop that a release up to 0.2.0 recorded.
         if branch.is_stopped and branch.may_clean_up and branch.code:
             raise BranchStopped
-        self._max_concurrency, self._progress = max_concurrency or self.size, progress
-        recorded, start_now = attempt.history.recorded, []
+        self._max_concurrency = max_concurrency or self.size
+        self._progress = progress
+        recorded = attempt.history.recorded
+        start_now = []
         for index in range(self.size):
             # A branch that is in the journal has already started: it needs no slot, even if the limit is now lower.
             if max_concurrency is not None and f"{position}.{index + 1}.1" not in recorded:
                 self._waiting_indexes.append(index)
             else:
                 start_now.append(index)
-        self._start_branches(start_now, make, is_replayed=not attempt.cursor.is_over or f"{position}.1.1" in recorded)
-        self._start_waiting(make)
+        is_replayed = not attempt.cursor.is_over or f"{position}.1.1" in recorded
+        self._start_branches(start_now, make_operation, is_replayed=is_replayed)
+        self._start_waiting(make_operation)
         try:
             await self._join()
         finally:
@@ -109,7 +126,7 @@ class FanOut(BranchGroup):
             if attempt.caller.generated_values is not None:
                 attempt.caller.generated_values.join(position)
         # An outer group has stopped some of these branches, so the outcomes are incomplete. Pass the stop on.
-        if self._is_interrupted and not self.is_stopped and branch.is_stopped and branch.may_clean_up:
+        if self._lacks_outcomes and not self.is_stopped and branch.is_stopped and branch.may_clean_up:
             raise BranchStopped
         if self.failure is not None:
             raise self.failure
@@ -141,12 +158,12 @@ class FanOut(BranchGroup):
     def _start_waiting(self, make_operation: _OperationFactory) -> None:
         """Start waiting branches in the free slots. If the group is ending, drop the waiting branches instead."""
         waiting = self._waiting_indexes
-        if self.is_stopped or self._is_closed or self._attempt.claim.is_over:
+        if self.is_stopped or self._is_cancelled or self._attempt.claim.is_over:
             self._unfinished_count -= len(waiting)
             waiting.clear()
         if waiting:
-            # The running branches are those that have not ended and are not waiting.
-            free_slots = len(waiting) - self._unfinished_count + self._max_concurrency
+            running_count = self._unfinished_count - len(waiting)
+            free_slots = self._max_concurrency - running_count
             self._start_branches([waiting.popleft() for _ in range(min(len(waiting), free_slots))], make_operation)
 
     async def _run_branch(self, index: int, make_operation: _OperationFactory) -> None:
@@ -173,7 +190,7 @@ class FanOut(BranchGroup):
                 self.winner = index
                 stop_group(attempt, self)
         except (BranchStopped, Unwind) as signal:
-            self._is_interrupted = True
+            self._lacks_outcomes = True
             # Free the operations that the code has created and never awaited. Freed later, they would be reported as a
             # missing `await`.
             clear_finished_frames(signal)
@@ -200,16 +217,18 @@ class FanOut(BranchGroup):
     def _on_error(self, branch: Branch, error: BaseException) -> None:
         """Handle the exception that has ended a branch. The first that stops the group becomes its `failure`."""
         attempt = self._attempt
-        if self._is_closed or attempt.barrier.is_cancel_held_back:
+        if self._is_cancelled or attempt.barrier.is_cancel_held_back:
             attempt.cancellation.note_error(error)  # the group raises the run's cancel instead
+        # `ctx.continue_with` always stops the group, a failure only if the group `stops`, and a cancel never.
         should_stop = isinstance(error, ChapterEnded) or (self.stops and not isinstance(error, asyncio.CancelledError))
         # After the run's cancel, a failure in one branch must not interrupt the cleanup of the others.
-        if should_stop and self._is_closed and attempt.cancellation.lets_others_clean_up():
+        if should_stop and self._is_cancelled and attempt.cancellation.lets_others_clean_up():
             return
         if should_stop and not self.is_stopped:
             self.failure = error
             stop_group(attempt, self)
         elif branch.cancelled_at or (branch.code and self.is_stopped):
+            # The branch has received the cancel of a stop, or the user's code in it has failed after the stop.
             self._on_stopped_branch_error(branch, error)
 
     def _on_end(self, branch: Branch, make_operation: _OperationFactory) -> None:
@@ -230,30 +249,31 @@ class FanOut(BranchGroup):
             else:  # after the branches that are already queued to start
                 attempt.scheduler.pace([partial(attempt.scheduler.resolve, self._join_wait)])
 
-    def _close(self) -> list[Branch]:
+    def _note_cancel(self) -> list[Branch]:
         """Let no more branches start, and return the started branches, so that a cancel can be passed on to them."""
-        self._is_closed = True
+        self._is_cancelled = True
         return self._branches
 
     async def _join(self) -> None:
         """Wait until all branches have ended, even after a cancel. Then raise that cancel, if there was one."""
         cancel: BaseException | None = None
         while self._unfinished_count:
-            self._join_wait = Join(self._close)
+            self._join_wait = Join(self._note_cancel)
             try:
                 await self._attempt.scheduler.wait_on(self._calling_branch, self._join_wait)
             except asyncio.CancelledError as error:
                 cancel = error
                 # The scheduler passes its own cancels on to the branches. A cancel from asyncio, such as that of
                 # `asyncio.timeout`, cancels only the wait, and has to be passed on here.
-                for other in self._close() if self._join_wait.cancelled() else ():
-                    self._attempt.scheduler.cancel_branch(other)
+                if self._join_wait.cancelled():
+                    for branch in self._note_cancel():
+                        self._attempt.scheduler.cancel_branch(branch)
         if cancel is not None:
             raise cancel
 
     def _on_stopped_branch_error(self, branch: Branch, error: BaseException) -> None:
         """Handle the error with which the code of a stopped branch ends. The group does not raise that error."""
-        self._is_interrupted = True
+        self._lacks_outcomes = True
         clear_finished_frames(error)  # frees unawaited operations, as in `_run_branch`
         # Attach this branch's failed operations to the group's failure, so that a retry repeats them too.
         if self.failure is not None and not self.is_race:

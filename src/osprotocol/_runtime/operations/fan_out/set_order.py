@@ -44,6 +44,10 @@ class _ItemCall(NamedTuple):
     match_result: Callable[[Recorded], MatchResult]
     is_fully_digested: bool = True
 
+    @property
+    def current_digest(self) -> str:
+        return self.digests[0]
+
 
 def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], values: list[Any]) -> list[int]:
     """Return, for each branch of a map over a set, the index of its item in `values`.
@@ -60,12 +64,12 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
     """
     item_of = _child_item if starts_runs(fn) else _step_item
     items = [item_of(attempt, fn, value) for value in values]
-    opaque_digests = [item.digests[0] for item in items if not item.is_fully_digested]
+    opaque_digests = [item.current_digest for item in items if not item.is_fully_digested]
     # A map that is already in the journal is not rejected, so that its run can continue.
     if len(set(opaque_digests)) < len(opaque_digests) and not attempt.history.has_passed(position):
         raise InvalidOptionError("ctx.map", "cannot put a set in order whose objects look the same; pass a list")
     # An ordered set of the indexes of the items that have no branch yet, sorted by digest.
-    remaining = dict.fromkeys(sorted(range(len(items)), key=lambda index: items[index].digests[0]))
+    remaining = dict.fromkeys(sorted(range(len(items)), key=lambda index: items[index].current_digest))
     indexes_by_digest: dict[str | None, list[int]] = {}
     for index in remaining:
         for digest in dict.fromkeys(items[index].digests):
@@ -74,19 +78,23 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
     unmatched_by_branch = {}
     # First, give each recorded branch an item with the same digest.
     for branch_index in range(len(items)):
-        if (recorded := attempt.history.recorded.get(f"{position}.{branch_index + 1}.1")) is not None:
-            candidates = [index for index in indexes_by_digest.get(recorded.digest, ()) if index in remaining]
-            if candidates:
-                index_by_branch[branch_index] = branch_index if branch_index in candidates else candidates[0]
-                del remaining[index_by_branch[branch_index]]
-            else:
-                unmatched_by_branch[branch_index] = recorded
+        recorded = attempt.history.recorded.get(f"{position}.{branch_index + 1}.1")
+        if recorded is None:
+            continue
+        candidates = [index for index in indexes_by_digest.get(recorded.digest, ()) if index in remaining]
+        if not candidates:
+            unmatched_by_branch[branch_index] = recorded
+            continue
+        chosen = branch_index if branch_index in candidates else candidates[0]
+        index_by_branch[branch_index] = chosen
+        del remaining[chosen]
     # Then give each other recorded branch the most similar of the remaining items.
     for branch_index, recorded in unmatched_by_branch.items():
         closest = _closest_item(attempt, recorded, {index: items[index] for index in remaining}, branch_index)
         if closest is not None:
             index_by_branch[branch_index] = closest
             del remaining[closest]
+    # The branches without an item get the rest, in the order of their digests.
     unassigned = iter(remaining)
     return [
         index_by_branch[branch_index] if branch_index in index_by_branch else next(unassigned)
@@ -105,6 +113,7 @@ def _closest_item(
         Unwind: several items match equally well, so the run has stopped with a mismatch.
     """
     result_by_index = {index: item.match_result(recorded) for index, item in item_by_index.items()}
+    # Results are ordered by similarity. The lowest, `OTHER`, means that the record is of a different call.
     highest = max(result_by_index.values())
     best_indexes = [index for index in item_by_index if result_by_index[index] is highest]
     if highest is MatchResult.OTHER:
@@ -126,11 +135,10 @@ def _step_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _ItemC
 
     def match_result(recorded: Recorded) -> MatchResult:
         has_same_arguments = recorded.digest is None or arguments.differing(recorded.fingerprint) is None
-        return (
-            max(MatchResult.CHANGED, identity.compare(recorded, in_place=True))
-            if has_same_arguments
-            else MatchResult.OTHER
-        )
+        if not has_same_arguments:
+            return MatchResult.OTHER
+        # With the same arguments, this is the record's item, even if the state that the step captures has changed.
+        return max(MatchResult.CHANGED, identity.compare(recorded, in_place=True))
 
     old_digests = arguments.old_digests if attempt.history.recorded else ()
     old_with_parts = (format_fingerprint(Fingerprint(digest, identity.fingerprint.parts)) for digest in old_digests)
@@ -141,7 +149,7 @@ def _child_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item
     """Describe the child run of the workflow or task `fn` with one item."""
     workflow, args, kwargs = workflow_call(fn, (value,), {})
     try:
-        data = workflow.parameters.dump_with_losses(args, kwargs)[0]  # the item's branch reports the losses
+        data, _ = workflow.parameters.dump_with_losses(args, kwargs)  # the item's branch reports the losses
     except InvalidValueError:  # the item's branch fails with this error later
         return _ItemCall((arguments_digest((value,), {}),), lambda _: MatchResult.OTHER)
     digests = child_digest(workflow, data), old_child_digest(data), first_release.child_digest(without_metadata(data))

@@ -29,7 +29,7 @@ def check_type_change(
 
     Args:
         attempt: the attempt that has loaded the value.
-        key: the position of the value, or `INPUT`, for the report of a mismatch.
+        key: the position of the value, or `INPUT_KEY`, for the report of a mismatch.
         codec: the current type.
         data: the stored JSON.
         value: what `codec` has loaded from `data`.
@@ -39,22 +39,19 @@ def check_type_change(
     Raises:
         Unwind: a union has lost the value's class, or a field was renamed and nobody has accepted that.
     """
-    members, provenance = codec.prepare().declared_classes, receiver or provenance_of(data)
-    if provenance.checksum == members.checksum:
+    declared = codec.prepare().declared_classes
+    provenance = receiver or provenance_of(data)
+    if provenance.checksum == declared.checksum:
         return
-    # Rivals are classes that compete with another member of a union. Without any, no class can be read as another.
-    may_confuse_members = provenance.checksum and (provenance.competing_classes or members.competing_classes)
-    for class_name in members.tag(decode(data), provenance) if may_confuse_members else ():
-        # Ignore a class that only the sender had, and that the receiving type never declared.
-        if receiver is None or class_name in provenance.keys_by_class:
-            text = f"The stored {codec.what} has a {class_name}, which its type no longer names"
-            remedy = (
-                f"Keep a class {class_name} in the union; if you renamed it, add: class {class_name}(NewName): pass"
-            )
-            attempt.stop_for_mismatch(
-                Difference(key, f"a {class_name}", f"a type without {class_name}", text, {}, remedy=remedy)
-            )
-            raise Unwind
+    # Unless some class competes with another member of a union, no class can be read as another.
+    may_confuse_members = provenance.checksum and (provenance.competing_classes or declared.competing_classes)
+    if may_confuse_members:
+        removed_classes = declared.tag(decode(data), provenance)
+        for class_name in removed_classes:
+            # Ignore a class that only the sender had, and that the receiving type never declared.
+            if receiver is None or class_name in provenance.keys_by_class:
+                attempt.stop_for_mismatch(_removed_class_difference(key, codec.what, class_name))
+                raise Unwind
     for rename in renamed_fields(codec, data, value, provenance, is_received=receiver is not None):
         difference = _rename_difference(key, codec.what, rename)
         if not rename.is_proven:
@@ -72,6 +69,13 @@ def warn_of_renamed_keys(attempt: Attempt, key: str, codec: Codec[Any], data: st
     for rename in renamed_keys(codec, data, value):
         difference = _rename_difference(key, codec.what, rename, "be missing")
         attempt.claim.warn_once(f"{difference.text}. {difference.remedy}")
+
+
+def _removed_class_difference(key: str, what: str, class_name: str) -> Difference:
+    """Describe a stored instance of a class that its union no longer has. `what` names the stored value."""
+    text = f"The stored {what} has a {class_name}, which its type no longer names"
+    remedy = f"Keep a class {class_name} in the union; if you renamed it, add: class {class_name}(NewName): pass"
+    return Difference(key, f"a {class_name}", f"a type without {class_name}", text, {}, remedy=remedy)
 
 
 def _rename_difference(key: str, what: str, rename: SuspectedRename, effect: str = "take its default") -> Difference:

@@ -6,6 +6,10 @@ position of the branch's next operation without taking it, so adding or removing
 
 Several source lines may use one name, and must then agree. For example, one line adds a step, and a later line skips an
 old step. The later line must not answer True just because the run had not got that far before the deploy.
+
+A False answer usually follows from the journal's later records. Where it would not, a marker keeps it False: `OldCode`
+after a crash that may have begun a step of the old code, and `DeclinedPatch` after a retry or to agree with another
+line.
 """
 
 from __future__ import annotations
@@ -71,8 +75,10 @@ class Patch:
                 attempt.journal.mark(position, DeclinedPatch(self._name))
                 answer = False
             self._remember(line, branch, answer)
-        elif (leading_answers := self._take_leading_answers(line, branch)) != {answer}:
-            return self._follow_leading_line(attempt, position, line, leading_answers)
+        else:
+            leading_answers = self._take_leading_answers(line, branch)
+            if leading_answers != {answer}:
+                return self._follow_leading_line(attempt, position, line, leading_answers)
         if answer and evidence is not _PatchEvidence.NEW_CODE:
             attempt.history.note_patch(position, self._name)
             attempt.journal.record(c.Entry(PATCH, position, self._name))
@@ -132,9 +138,10 @@ class Patch:
         `History.has_passed` misses them. The patch stays False until the code has reused those calls.
         """
         history = attempt.history
-        if self._name in history.earlier_patches or not (
-            attempt.journal.has_new_outcome or attempt.cursor.is_past_retry
-        ):
+        if self._name in history.earlier_patches:
+            return False  # the earlier attempt already had the patch
+        is_past_kept_outcomes = attempt.journal.has_new_outcome or attempt.cursor.is_past_retry
+        if not is_past_kept_outcomes:
             return False
         completed_calls = (
             record for record in history.reusable if record.kind in ("step", "child") and record.completed is not None

@@ -140,7 +140,7 @@ def load_or_stop(
 
     Args:
         attempt: the attempt whose code receives the value.
-        key: the position of the value, or `INPUT`, for the report of a mismatch.
+        key: the position of the value, or `INPUT_KEY`, for the report of a mismatch.
         what: how messages name the value, such as "input of the run".
         decode_data: returns the value for `data`, or raises any exception.
         data: the stored data.
@@ -178,7 +178,9 @@ async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: O
     reusable = attempt.matcher.take_moved_answer(position, call) if call.kind == "request" else None
     if reusable is not None:
         attempt.write_buffer.require_format(STABLE_REPLAY)
-    if reusable := reusable or attempt.matcher.take_reusable(position, call):
+    else:
+        reusable = attempt.matcher.take_reusable(position, call)
+    if reusable is not None:
         await record_reused(attempt, branch, position, reusable)
     return reusable
 

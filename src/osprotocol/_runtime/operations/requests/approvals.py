@@ -1,13 +1,20 @@
 """Implements `ctx.wait_for_approval`, which waits until people have approved or rejected something.
 
 `ask.py` replays, reuses or opens the request. This module adds what is special about an approval. It may show a
-*payload*, which approvers can change if the code passes ``edit=``; the code then receives the approved value. And after
-a deploy, a recorded decision stands only if its votes are still acceptable under the new rules, so that new code never
-acts on an approval by the wrong people.
+*payload*, which approvers can change if the code passes ``edit=``; the code then receives the approved value.
+
+A deploy may change who has to approve. What happens to an existing decision depends on whether the journal has its
+outcome, on which code may have acted:
+
+- With an outcome, `differing` reports a mismatch if a voter may no longer vote, or if the code would ignore an edit.
+  The votes are not counted again, so a higher ``required_approvals`` or a new ``four_eyes`` has no effect.
+- Without an outcome, `is_settled_by` counts the votes under the new rules. If the result differs, the request is
+  replaced.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
@@ -55,12 +62,35 @@ from osprotocol.protocol.request import Approval
 _AS_GIVEN_KEY = "given"
 """The key in an outcome's type metadata which says that the code gets unedited fields exactly as it passed them.
 
-Outcomes without it, such as those of earlier releases, are validated as a whole.
+It is set only if that matters: if validating the payload a second time would change it, as a validator that appends to
+a string does. Outcomes without it, such as those of earlier releases, are validated as a whole.
 """
+
+
+def _digested_rules(config: ApprovalConfig, editable: Editable | None) -> tuple[Any, ...]:
+    """Return the options of an approval as the tuple whose digest the journal stores.
+
+    The digests of existing records must stay valid. So never change the order or the type of a member, and append a new
+    option only if it is set. `_runtime/compat/rule_order.py` also reads this tuple.
+    """
+    rules: list[Any] = [
+        config.timeout_ms,
+        config.auto_approve_on_timeout,
+        list(config.approvers),
+        config.required_approvals,
+        config.reject_threshold,
+    ]
+    if config.channels:
+        rules.append(list(config.channels))
+    if editable is not None:
+        rules.append(editable.compared_schema)
+    return (*rules, *rules_of(config))  # `rules_of` adds four eyes, exclusions and escalation, if any of them is set
 
 
 class _ApprovalCall(RequestCall):
     """One call of `ctx.wait_for_approval`.
+
+    All public methods but `approved_value` are hooks of `RequestCall`, whose docstring gives their order.
 
     Attributes:
         payload_json: the JSON of the payload, as approvers see it.
@@ -74,25 +104,15 @@ class _ApprovalCall(RequestCall):
     def __init__(
         self, attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any
     ) -> None:
-        # Release 0.1 did not sort sets, and its digest covers the payload's JSON.
-        serialize = (
-            partial(call_without_sorting, approval_text) if attempt.claim.state.is_from_first_release else approval_text
-        )
-        self.payload_json = serialize(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
+        serialize: Callable[..., str | None] = approval_text
+        if attempt.claim.state.is_from_first_release:
+            # Release 0.1 started the run. It did not sort sets, and its digest covers the payload's JSON.
+            serialize = partial(call_without_sorting, approval_text)
+        role = "shown" if edit is None else "editable"  # whether the JSON is only displayed, or also read back
+        self.payload_json = serialize(payload, "payload of wait_for_approval", role)
         self.editable = None if edit is None else Editable(edit, self.payload_json, payload)
         position = branch.next_position()
-        # The journal has a digest of this tuple. Later options are added only when they are set, so that the digests of
-        # existing records stay valid.
-        rules = (
-            config.timeout_ms,
-            config.auto_approve_on_timeout,
-            list(config.approvers),
-            config.required_approvals,
-            config.reject_threshold,
-            *((list(config.channels),) if config.channels else ()),  # absent in version 0.1
-            *(() if self.editable is None else (self.editable.compared_schema,)),  # absent in version 0.1
-            *rules_of(config),
-        )
+        rules = _digested_rules(config, self.editable)
         super().__init__(attempt, position, (message, payload), rules, config)
 
     def first_release_parts(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
@@ -103,6 +123,9 @@ class _ApprovalCall(RequestCall):
         """Compare as for any request, and also report a recorded decision that this code must not act on.
 
         That is a decision with a vote by someone who may no longer vote, or with an edit that this code would ignore.
+
+        Returns:
+            What differs, by name, for the message of the mismatch; None if the record matches.
         """
         differences = super().differing(recorded)
         if differences is not None or recorded.completed is None:
@@ -149,7 +172,11 @@ class _ApprovalCall(RequestCall):
         )
 
     def _is_denial_kept(self, request_id: str) -> bool:
-        """Return whether the history still has the denial of this request, so that a new request is no repetition."""
+        """Return whether the journal still has the outcome with which this request ended without an approval.
+
+        The code has then replayed that outcome and asks again on purpose. If a retry had discarded the outcome, the new
+        request would be a repetition of the old one.
+        """
         opening_events = (record.begun for record in list(self.attempt.history.recorded.values()) if record.is_denied)
         return any(opened and decode(opened.value)["requestId"] == request_id for opened in opening_events)
 
@@ -190,11 +217,12 @@ class _ApprovalCall(RequestCall):
 
         If the outcome has no value, because the request was not editable then, the payload counts as approved.
         """
-        data = decode(outcome)
-        payload = encode(data["value"]) + metadata_of(outcome) if "value" in data else self.payload_json
         if self.editable is None:
             return None
-        # Replay the value as the recording release delivered it: later steps were called with it.
+        data = decode(outcome)
+        payload = encode(data["value"]) + metadata_of(outcome) if "value" in data else self.payload_json
+        # Replay the value as the recording release delivered it: later steps were called with it. `approved` keeps
+        # unedited fields as the code passed them, and `load` validates all fields.
         read = self.editable.approved if _AS_GIVEN_KEY in notes_in(outcome) else self.editable.load
         return read(payload or "null")
 
@@ -205,21 +233,32 @@ class _ApprovalCall(RequestCall):
         """
         if not super().is_settled_by(recorded, request):
             return False
+        verdict = self._recount(request)
+        if not self._can_use_edit(request):
+            return False
+        return request.status in ("expired", verdict)  # an expiry was not decided by votes
+
+    def _recount(self, request: RequestState) -> str | None:
+        """Return what a request's votes decide under this call's rules: ``approved``, ``rejected``, or None."""
         config, votes = self.config, decode(request.responses)
         approvers = (*config.approvers, *config.escalate_to)
-        stored_rules = parse_rules(request.rules)
-        rules = stored_rules._replace(not_by=config.not_by, four_eyes=config.four_eyes)
-        # The stored status is valid only under the stored rules: an earlier release let an editor approve alone.
-        status = request.status if stored_rules.four_eyes else "open"
-        required = required_approvals_of(
-            request._replace(required=config.required_approvals, rules=encode_rules(rules), status=status)
-        )
-        verdict = verdict_of(votes, approvers, required, config.reject_threshold, rules.excluded, request.at_sign)
+        old_rules = parse_rules(request.rules)
+        new_rules = old_rules._replace(not_by=config.not_by, four_eyes=config.four_eyes)
+        recounted = request._replace(required=config.required_approvals, rules=encode_rules(new_rules))
+        if not old_rules.four_eyes:
+            # With four eyes, an edit needs a second approver. `required_approvals_of` waives that for a request that is
+            # already approved, as an earlier release allowed. Do not waive it if four eyes are new to this request.
+            recounted = recounted._replace(status="open")
+        required = required_approvals_of(recounted)
+        # `at_sign` says whether an approver such as "@ann" is a group or a person in this request.
+        return verdict_of(votes, approvers, required, config.reject_threshold, new_rules.excluded, request.at_sign)
+
+    def _can_use_edit(self, request: RequestState) -> bool:
+        """Return whether the request's edited payload fits the schema of this call; True if nobody has edited it."""
         schema = None if self.editable is None else self.editable.stored_schema
-        edit_fits = request.answer is None or (
-            schema is not None and not problems_in(decode(request.answer), schema, Strictness.SHAPE)
-        )
-        return edit_fits and request.status in ("expired", verdict)
+        if request.answer is None:
+            return True
+        return schema is not None and not problems_in(decode(request.answer), schema, Strictness.SHAPE)
 
 
 async def ask_approval(
@@ -243,7 +282,7 @@ async def ask_approval(
 
 def _approval_in(outcome: str, call: _ApprovalCall) -> Approval:
     """Return the `Approval` in a stored outcome, with an editable payload loaded as its type."""
-    if call.is_from_first_release and call.editable is None:
+    if call.is_from_first_release and call.editable is None:  # release 0.1 opened this request
         from osprotocol._runtime.compat import first_release_approval
 
         return first_release_approval.approval_of(outcome)

@@ -53,11 +53,22 @@ from osprotocol.protocol.approval import ApprovalConfig
 class RequestCall(OperationCall):
     """A call that opens a request. It is compared with the request that is open or was answered at its position.
 
+    The subclasses are in `approvals.py` and `inputs.py`. They override these hooks, which `ask` uses in this order:
+
+    1. `differing`: is the record at this position of the same request? If so, its outcome is replayed or awaited.
+    2. `can_reuse`: does the outcome of an earlier attempt apply?
+    3. `is_settled_by`: a deploy has changed the rules before an outcome was recorded. Does the old decision stand?
+    4. `before_opening`, `open_command` and `open` open a new request.
+    5. `outcome_of` converts the closed request, or calls `reopen`. `before_delivery` follows.
+
+    If the branch is stopped, `withdraw` closes the request.
+
     Attributes:
         text: what people read: the `prompt`, then an approval's payload or a message's key. An answer is valid only for
             this text. It is a plain tuple, because it is digested like the arguments of a call.
-        rules: the options that say who decides, until when, and in which form. The journal has only their digest. A
-            recorded answer stands even if the rules have changed since.
+        rules: the options that say who decides, until when, and in which form. The journal has only their digest, so
+            the order and types of the members must never change. Once an outcome is recorded, that digest is no longer
+            compared; only approvals then still check who has voted.
         config: who may answer; None for a message or a call.
         arguments: `text` in the form that computes and compares digests.
         is_from_first_release: whether release 0.1 opened the request. `differing` sets this.
@@ -101,7 +112,7 @@ class RequestCall(OperationCall):
         """
         if self.arguments.has_legacy_digest:
             self.attempt.write_buffer.require_format(STABLE_REPLAY)
-        if self.config is not None and self.config._order_by_set:
+        if self.config is not None and self.config._order_by_set:  # names were passed as a set, and have been sorted
             self.attempt.write_buffer.require_format(SAFE_RECOVERY)
         rules = arguments_digest(self.rules, {})
         return format_fingerprint(Fingerprint(self.arguments.digest, self.arguments.parts(), rules=rules))
@@ -112,21 +123,21 @@ class RequestCall(OperationCall):
         Changed rules count only while the request has no recorded outcome.
         """
         rules_digest = recorded.fingerprint.rules
-        if not rules_digest:  # version 0.1 kept one digest of everything
-            self.is_from_first_release = (recorded.digest or "") in self._possible_digests(
-                recorded, self.first_release_parts
-            )
-            return None if self.is_from_first_release else self.show()
+        if not rules_digest:
+            return self._match_first_release(recorded)
         differences = self.arguments.differing(recorded.fingerprint)
-        if differences is None:
-            is_same = recorded.completed is not None or rules_digest == arguments_digest(self.rules, {})
-            return None if is_same or rules_digest in self._possible_digests(recorded) else {"rules": list(self.rules)}
-        return _with_part_names(differences)
+        if differences is not None:
+            return _with_part_names(differences)
+        if recorded.completed is not None or rules_digest == arguments_digest(self.rules, {}):
+            return None
+        return None if rules_digest in self._possible_digests(recorded) else {"rules": list(self.rules)}
 
     def can_reuse(self, offered: Recorded) -> bool:
         """Return whether a request of an earlier attempt or chapter has both the same text and the same rules."""
-        rules_digest = offered.fingerprint.rules  # empty in version 0.1, whose one digest covers the rules too
-        return (not rules_digest or rules_digest in self._possible_digests(offered)) and super().can_reuse(offered)
+        rules_digest = offered.fingerprint.rules  # empty in release 0.1, whose one digest covers the rules too
+        if rules_digest and rules_digest not in self._possible_digests(offered):
+            return False
+        return super().can_reuse(offered)
 
     def _possible_digests(
         self, recorded: Recorded, to_digested: Callable[[Any], tuple[Any, ...]] = tuple
@@ -163,6 +174,15 @@ class RequestCall(OperationCall):
 
     def _has_text_of(self, recorded: Recorded) -> bool:
         return self.arguments.differing(recorded.fingerprint) is None
+
+    def _match_first_release(self, recorded: Recorded) -> dict[str, Any] | None:
+        """Do what `differing` does for a record of release 0.1, and set `is_from_first_release` if the record matches.
+
+        That release kept a single digest of text and rules, so a mismatch reports all parts.
+        """
+        digests = self._possible_digests(recorded, self.first_release_parts)
+        self.is_from_first_release = (recorded.digest or "") in digests
+        return None if self.is_from_first_release else self.show()
 
     def first_release_parts(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
         """Return the tuple that release 0.1 digested for this call, with text and rules together."""
@@ -201,7 +221,7 @@ class RequestCall(OperationCall):
         if chapter_end is None or self.name == "message":
             self.withdraw()
         else:
-            chapter_end.unread[self.position] = None
+            chapter_end.unread[self.position] = None  # the dict is an ordered set of the positions to carry over
 
     def outcome_of(self, request: RequestState) -> str | None:
         """Return the outcome of a closed request as the journal stores it.
@@ -308,7 +328,8 @@ def _is_unsettled(branch: Branch, call: RequestCall, recorded: Recorded | None) 
     if request is not None and request.status == "open":
         return True
     closing_event = history.answered.get(call.position)
-    if closing_event is not None and "message" in decode(closing_event.value):
+    has_consumed_message = closing_event is not None and "message" in decode(closing_event.value)
+    if has_consumed_message:
         return True
     if recorded is None:
         return False
@@ -343,12 +364,15 @@ async def _find_earlier_request(branch: Branch, call: RequestCall, recorded: Rec
             check_config(call.config)
         replaced = await await_read(attempt, branch, partial(read_newest_request, attempt.claim.key, call.position))
         if replaced is not None:
-            return _EarlierRequest(call.is_settled_by(other_record, replaced), replaced)
+            return _EarlierRequest(still_counts=call.is_settled_by(other_record, replaced), replaced=replaced)
     return _EarlierRequest(carried=attempt.history.take_carried(call.continues))
 
 
 class _AnswerWait(RequestWait):
-    """The wait for the answer to a request of workflow code. `digest` goes into the request's records."""
+    """The wait for the answer to a request of workflow code. `digest` goes into the request's records.
+
+    `open`, `on_decided` and `before_delivery` are hooks that `RequestWait.outcome` calls; see `wait.py`.
+    """
 
     def __init__(self, branch: Branch, call: RequestCall, digest: str, earlier: _EarlierRequest) -> None:
         super().__init__(call.attempt, branch, call.position)
@@ -396,7 +420,7 @@ class _AnswerWait(RequestWait):
             self.attempt.stop_for_mismatch(type_mismatch(self.position, f"answer to {self._call.description}", error))
             return
         if outcome is not None:
-            entry = c.Entry("request.completed", self.position, self._call.name, self._digest, None, outcome)
+            entry = c.Entry("request.completed", self.position, self._call.name, self._digest, value=outcome)
             self.deliver(request, outcome, entry)
 
     def before_delivery(self, request: RequestState, moment: Moment) -> None:
@@ -423,7 +447,8 @@ def _note_answer_used(call: RequestCall) -> None:
     """
     attempt, state = call.attempt, call.attempt.claim.state
     is_first_attempt = state.attempt <= 1 and state.origin is None
-    if call.config is None or is_first_attempt or call.position in attempt.matcher.replaced:
+    is_for_people = call.config is not None
+    if not is_for_people or is_first_attempt or call.position in attempt.matcher.replaced:
         return
     recorded = attempt.history.recorded.get(call.position)
     if recorded is not None and recorded.begun is not None and may_be_unread(attempt.history, recorded):

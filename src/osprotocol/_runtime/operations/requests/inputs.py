@@ -52,9 +52,10 @@ from osprotocol.protocol._options import span_ms
 from osprotocol.protocol.approval import ApprovalConfig
 
 _READ_AS_FIELD = "readAs"
-"""The field of an outcome that describes the type which first read the answer, as ``[checksum, rivals, keys]``.
+"""The field of an outcome that describes the type which first read the answer, as a list of three values.
 
-These are the fields of `Provenance`. A replay compares them with the current type, to notice a renamed field or class.
+These are the fields `checksum`, `competing_classes` and `keys_by_class` of `Provenance`, which describes the classes in
+a type. A replay compares them with the current type, to notice a renamed field or class.
 """
 
 
@@ -62,13 +63,20 @@ def require_format_of_answer(attempt: Attempt, codec: Codec[Any], answer: str | 
     """Raise the run's format if workers of earlier releases would read an answer differently than `codec` does."""
     attempt.write_buffer.require_format_of(answer)
     # Release 0.3.0 ignores the classes in the type metadata. That matters if they select the member of a union.
-    notes = notes_in(answer) if codec.has_classes and codec.prepare().declared_classes.competing_classes else {}
-    if PROVENANCE in notes and codec.read_with_provenance(answer, notes)[1]:
+    if not codec.has_classes or not codec.prepare().declared_classes.competing_classes:
+        return
+    notes = notes_in(answer)
+    if PROVENANCE not in notes:
+        return
+    _, needs_provenance = codec.read_with_provenance(answer, notes)
+    if needs_provenance:
         attempt.write_buffer.require_format(SAFE_RECOVERY)
 
 
 class _InputCall(RequestCall):
     """One call of `ctx.wait_for_input`, and the base class of the other requests for a typed value.
+
+    These classes override the hooks of `RequestCall`, whose docstring gives their order.
 
     Attributes:
         codec: the type of the answer.
@@ -87,18 +95,23 @@ class _InputCall(RequestCall):
         timeout_ms: int | None,
         config: ApprovalConfig | None = None,
     ) -> None:
-        approvers = (
-            (list(config.approvers),) if config is not None and config.approvers else ()
-        )  # absent in version 0.1
-        rules = () if config is None else rules_of(config)
-        schema = codec.shared_schema(with_extensions=False)
-        super().__init__(attempt, position, text, (schema, timeout_ms, *approvers, *rules), config)
+        # The journal has a digest of the rules. So that existing digests stay valid, options are appended only if set.
+        rules: tuple[Any, ...] = (codec.shared_schema(with_extensions=False), timeout_ms)
+        if config is not None:
+            if config.approvers:
+                rules += (list(config.approvers),)
+            rules += rules_of(config)
+        super().__init__(attempt, position, text, rules, config)
         self.codec = codec
         self.timeout_ms = timeout_ms
 
     def load(self, outcome: str) -> Any:
         """Return the answer in a stored outcome as its type; None if the request has expired."""
         return None if decode(outcome)["expired"] else self.codec.load(value_in(outcome, "value"))
+
+    def answer_in(self, loaded: Any) -> Any:
+        """Return the answer itself, given what `load` has returned."""
+        return loaded
 
     def open_command(self, key: int) -> c.OpenRequest:
         request = input_request(key, self.attempt.claim.epoch, self.position, self.prompt, self.codec, self.timeout_ms)
@@ -110,7 +123,8 @@ class _InputCall(RequestCall):
             return encode({"expired": True})
         answer = request.answer or "null"
         try:
-            self.codec.load(data := expand_placeholder(answer))
+            data = expand_placeholder(answer)
+            self.codec.load(data)
         except InvalidValueError as error:
             self.reopen(request, error.problems)
             return None
@@ -118,11 +132,9 @@ class _InputCall(RequestCall):
         if has_metadata(data):
             require_format_of_answer(self.attempt, self.codec, data)
         if self.codec.has_classes:
-            members = self.codec.prepare().declared_classes
-            head = (
-                f'{{"{_READ_AS_FIELD}":'
-                f"{encode([members.checksum, members.competing_classes, members.keys_by_class])},{head[1:]}"
-            )
+            classes = self.codec.prepare().declared_classes
+            read_as = encode([classes.checksum, classes.competing_classes, classes.keys_by_class])
+            head = f'{{"{_READ_AS_FIELD}":{read_as},{head.removeprefix("{")}'  # inserts it as the first field
         return with_last_field(head, answer)
 
     def check_receiving_type(self, outcome: str, read_as: list[Any] | None, value: Any) -> None:
@@ -138,9 +150,10 @@ class _InputCall(RequestCall):
         # type.
         if read_as is None and recorded and recorded.fingerprint.rules == arguments_digest(self.rules, {}):
             return
-        data, (checksum, rivals, keys_by_class) = value_in(outcome, "value"), read_as or ("", (), {})
+        data = value_in(outcome, "value")
+        checksum, competing_classes, keys_by_class = read_as or ("", (), {})
         receiver = provenance_of(data)._replace(
-            checksum=checksum, competing_classes=rivals, keys_by_class=keys_by_class
+            checksum=checksum, competing_classes=competing_classes, keys_by_class=keys_by_class
         )
         check_type_change(self.attempt, self.position, self.codec, data, value, receiver)
 
@@ -192,12 +205,16 @@ class _MessageCall(_InputCall):
 
         The default key of a message is the run's id, which differs in a fork.
         """
-        differences, state = super().differing(recorded), self.attempt.claim.state
-        # The part "payload" is the message's key.
-        if differences is not None and differences.keys() == {"payload"} and recorded.completed is not None:
-            _, message_key = self.text
-            return None if message_key == state.key_root_id != state.seed else differences
-        return differences
+        differences = super().differing(recorded)
+        if differences is None or recorded.completed is None:
+            return differences
+        if differences.keys() != {"payload"}:  # the part "payload" is the message's key
+            return differences
+        state = self.attempt.claim.state
+        _, message_key = self.text
+        has_default_key = message_key == state.key_root_id
+        is_fork = state.key_root_id != state.seed  # a fork has its own keys, but keeps the seed of its source
+        return None if has_default_key and is_fork else differences
 
     def can_reuse(self, offered: Recorded) -> bool:
         """Reuse a received message even under another timeout or type, because it is not sent again.
@@ -215,8 +232,9 @@ class _MessageCall(_InputCall):
         attempt, history, cursors = self.attempt, self.attempt.history, self.attempt.local(_MessageCursors)
         last_consumed = cursors.by_topic.get(command.topic or "", 0)
         is_first = not history.retry_event_number and self.position not in history.recorded
-        # True means that a retry has put back the message that it consumed here before.
-        if messages.wait_for(transaction, attempt.claim.key, command, last_consumed, is_first=is_first):
+        # A retry puts back the message that the run consumed here before.
+        has_put_back = messages.wait_for(transaction, attempt.claim.key, command, last_consumed, is_first=is_first)
+        if has_put_back:
             cursors.by_topic = {}
         self.message_cursors = cursors.by_topic
 
@@ -229,7 +247,8 @@ class _MessageCall(_InputCall):
         attempt, command = self.attempt, c.Withdraw(self.attempt.claim.epoch, self.position)
 
         def stop(transaction: Transaction) -> None:
-            if messages.stop_waiting(transaction, attempt.claim.key, command):
+            has_put_back = messages.stop_waiting(transaction, attempt.claim.key, command)
+            if has_put_back:
                 attempt.local(_MessageCursors).by_topic = {}
 
         attempt.write_buffer.transact(stop)
@@ -256,6 +275,10 @@ class _WaitForCall(_MessageCall):
 
     def load(self, outcome: str) -> tuple[int, Any]:
         return decode(outcome)["message"], super().load(outcome)
+
+    def answer_in(self, loaded: Any) -> Any:
+        _, value = loaded
+        return value
 
 
 async def ask_input(attempt: Attempt, branch: Branch, prompt: str, type: Any, config: ApprovalConfig) -> Any:
@@ -315,7 +338,5 @@ async def _ask_value(branch: Branch, call: _InputCall) -> Any:
         raise error
     loaded = load_or_stop(attempt, call.position, f"answer to {prompt!r}", call.load, outcome_json)
     if call.codec.has_classes:
-        call.check_receiving_type(
-            outcome_json, outcome.get(_READ_AS_FIELD), loaded[1] if isinstance(call, _WaitForCall) else loaded
-        )
+        call.check_receiving_type(outcome_json, outcome.get(_READ_AS_FIELD), call.answer_in(loaded))
     return loaded

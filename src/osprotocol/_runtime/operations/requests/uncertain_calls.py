@@ -143,11 +143,10 @@ async def ask_before_start(
     position = branch.position
     recorded = attempt.history.recorded.get(position)
     is_opened = recorded is not None and recorded.is_attention
-    uncertain_match = (
-        await find_uncertain_match(attempt, branch, call)
-        if attempt.history.reusable or attempt.matcher.provisional_matches
-        else None
-    )
+    uncertain_match = None
+    if attempt.history.reusable or attempt.matcher.provisional_matches:
+        uncertain_match = await find_uncertain_match(attempt, branch, call)
+    # This also records which undone calls the call repeats, so it is needed even if the other question is asked.
     request = await request_after_rollback(attempt, branch, call)
     if uncertain_match is not None:
         request = uncertain_call_request(uncertain_match, position, call.name)
@@ -165,7 +164,7 @@ async def ask_before_start(
         value = await await_large_value(attempt, branch, accepted.last.value or "null")
     else:
         value = outcome_of(choice.json)
-    entry = c.Entry(f"{call.kind}.completed", position, call.name, call.digest, None, value)
+    entry = c.Entry(f"{call.kind}.completed", position, call.name, call.digest, value=value)
     await attempt.journal.record_outcome(branch, entry)
     return entry
 

@@ -62,7 +62,8 @@ def observe_denied_approval(
     problem = f"an approval {observer.verdict}, but the code at {location_of(site)} ignores the result"
     if observer.use is Use.DROPPED:
         # Only a rejection stops the run. Ignoring an expiry is a valid way to wait for a person for a limited time.
-        attempt.claim.warn_once(observer.note_unread(problem, stops=approval.outcome == "rejected").warning)
+        unread = observer.note_unread(problem, stops=approval.outcome == "rejected")
+        attempt.claim.warn_once(unread.warning)
         return
     attempt.local(_Observers).add(observer)
     observer_by_id[id(approval)] = observer
@@ -98,7 +99,10 @@ class _ApprovalObserver:
         The run is stopped, unless the function also has ``.approved``, ``.outcome`` or ``.require`` from this line on,
         and the result has other uses than the test. A wrong guess costs a needless request, or leaves only the warning.
         """
-        if self._is_tested or not (isinstance(running.get(), OwnCode) and is_user_frame(frame)):
+        if self._is_tested:
+            return
+        is_workflow_code = isinstance(running.get(), OwnCode) and is_user_frame(frame)
+        if not is_workflow_code:
             return
         self._is_tested = True
         location = current_line(frame).location
@@ -195,7 +199,7 @@ def _ask_operator(attempt: Attempt, undecided: Sequence[UnreadRejection], effect
         if transaction.state(claim.key).cancel == "cancelling" and not is_in_cleanup:
             return []  # a cancel came first
         key, digest = transaction.next_request_key(), shown_digest(prompt, payload)
-        command = c.OpenRequest(claim.epoch, key, "attention", None, prompt, payload, digest)
+        command = c.OpenRequest(claim.epoch, key, "attention", None, prompt, payload, digest)  # it has no position
         value = encode({"requestId": transaction.apply(claim.key, command).reply.id})
         markers = [c.Entry(PATCH, rejection.position, QuestionedRejection.name, value=value) for rejection in undecided]
         transaction.apply(claim.key, c.Record(claim.epoch, tuple(markers)))

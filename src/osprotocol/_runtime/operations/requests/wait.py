@@ -35,7 +35,9 @@ from osprotocol.errors import (
 class RequestWait(ABC):
     """The wait of one branch for the request at a position.
 
-    A subclass implements `open`, which says what is asked, and `on_decided`, which says what an answer means.
+    A subclass implements `open`, which says what is asked, and `on_decided`, which says what an answer means. The
+    caller awaits `outcome` once. That calls `open` unless the request exists, and `on_decided` when it has closed. If
+    `on_decided` rejects the answer, it is called again for the next answer.
     """
 
     def __init__(self, attempt: Attempt, branch: Branch, position: str) -> None:
@@ -139,14 +141,16 @@ class RequestWait(ABC):
 def _moment_of(attempt: Attempt, position: str, request: RequestState) -> Moment:
     """Return when a closed request was decided, which sets its place in the `OutcomeQueue`.
 
-    For a message, that is when it was sent. For an expiry, it is the deadline.
+    For a message, that is when it was sent. For an expiry, it is the deadline. A `Moment` is an instant and an
+    event number that breaks ties; see `_runtime/core/outcome_queue.py`.
     """
     event = attempt.history.take_answer(position)
     fields = {} if event is None or event.at != request.closed_at else decode(event.value)
     is_recorded = fields.get("requestId") == request.id  # false if the request was decided between two chapters
     if request.status == "expired":
         # A request's id ends with the number of the event that opened it.
-        return Moment(request.expires_at or 0, int(request.id.rpartition("-")[2]), is_early=not is_recorded)
+        _, _, opening_event = request.id.rpartition("-")
+        return Moment(request.expires_at or 0, int(opening_event), is_early=not is_recorded)
     if event is None or not is_recorded:
         return Moment(request.closed_at or 0, attempt.claim.last_seen_event + 1, is_early=True)
     # The message was already stored when the code began to wait.

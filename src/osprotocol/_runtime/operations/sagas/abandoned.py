@@ -53,9 +53,7 @@ class AbandonedBlocks:
         The last item is the outermost block around the position that can be abandoned. The open blocks nested in that
         block precede it, inner blocks first.
         """
-        enclosing = filter(None, map(self._open_blocks.get, reversed(list(groups_around(position)))))
-        candidates = (block for block in enclosing if not self._has_undo_at(block, position))
-        outermost = next(filter(self._can_be_abandoned, candidates), None)
+        outermost = self._outermost_to_abandon(position)
         if outermost is None:
             return []
         inner = [
@@ -64,6 +62,14 @@ class AbandonedBlocks:
             if block_position.startswith(outermost.body_prefix)
         ]
         return [*reversed(inner), outermost]
+
+    def _outermost_to_abandon(self, position: str) -> OpenBlock | None:
+        """Return the outermost open block around `position` that can be abandoned; None if there is none."""
+        for group in reversed(list(groups_around(position))):
+            block = self._open_blocks.get(group)
+            if block is not None and not self._has_undo_at(block, position) and self._can_be_abandoned(block):
+                return block
+        return None
 
     def _has_undo_at(self, block: OpenBlock, position: str) -> bool:
         """Return whether the journal has one of the block's undos at `position`, where the code differs.
@@ -91,7 +97,7 @@ class AbandonedBlocks:
         That worker should get the run instead, because its code raises the error and can also handle it.
         """
         attempt = self._attempt
-        original_code = attempt.history.recorded[f"{block.rollback_prefix}1"].code
+        original_code = attempt.history.recorded[block.rollback_start].code
         return original_code in attempt.codes_elsewhere() - {attempt.claim.workflow.code}
 
     def covers(self, position: str) -> bool:
@@ -108,9 +114,9 @@ class AbandonedBlocks:
 
     def attempt_error(self) -> Exception:
         """Return the error with which the attempt fails after the abandoned blocks have rolled back."""
+        first_position = next(iter(self._abandoned_by_position))
         error = RuntimeError(
-            f"the saga at position {next(iter(self._abandoned_by_position))} had begun to roll back, "
-            "and the deployed code no longer "
+            f"the saga at position {first_position} had begun to roll back, and the deployed code no longer "
             "raises its error. The rollback has finished, but no `except` or `finally` block has run; retry the run"
         )
         # `RELATED_POSITIONS` lists the blocks that a retry starts again. A terminal error is not retried automatically.

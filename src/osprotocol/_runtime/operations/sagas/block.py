@@ -66,6 +66,11 @@ class OpenBlock:
         """The prefix of the positions in the rollback, such as ``3.2.`` for a block at position 3."""
         return rollback_prefix(self.position, self.body_branch)
 
+    @property
+    def rollback_start(self) -> str:
+        """The position of the record with which the rollback begins, such as ``3.2.1`` for a block at position 3."""
+        return f"{self.rollback_prefix}1"
+
     def undos_newest_first(self) -> list[Undo]:
         """Return the block's undos in the order in which a rollback runs them."""
         return sorted(self.undos, key=lambda undo: undo.order, reverse=True)

@@ -48,7 +48,8 @@ class Rollback(BranchGroup):
     Args:
         attempt: the attempt that executes the block.
         block: the block to roll back.
-        cause: why the block rolls back.
+        cause: why the block rolls back. `HALTING_CAUSES` are ``timeout`` and ``cut-off`` (the cleanup time is over);
+            the others are ``error``, ``stop`` and ``cancel``.
         unfinished_work: finds the steps and child runs that the undos must wait for.
         on_end: called with the block once the rollback's last record is delivered.
         is_abandoned: the cause is an error, but the deployed code no longer raises it, so no code leaves the block; see
@@ -67,7 +68,7 @@ class Rollback(BranchGroup):
         *,
         is_abandoned: bool,
     ) -> None:
-        super().__init__(block.position, 1, stops=False, is_race=False)
+        super().__init__(block.position, size=1, stops=False, is_race=False)
         self._attempt = attempt
         self._block = block
         self._cause = cause
@@ -83,13 +84,14 @@ class Rollback(BranchGroup):
         self._join_wait: Wait | None = None
         """The wait of the branch that is suspended in `join`; None until a branch has joined."""
         self._may_code_continue = False
+        """Whether `join` may return: the rollback has finished, and the code is not halted."""
         self._branch = attempt.spawn(self._run(), block.rollback_prefix, None, self)
         self.time_limit = _UndoTimeLimit(attempt, self._branch)
 
     def start_entry(self) -> c.Entry:
         """Return the journal entry that marks the start of the rollback."""
         value = encode({"cause": self._cause, "undos": [undo.name for undo in self._undos]})
-        return c.Entry(ROLLING_BACK, f"{self._block.rollback_prefix}1", SAGA, value=value)
+        return c.Entry(ROLLING_BACK, self._block.rollback_start, SAGA, value=value)
 
     async def join(self, branch: Branch) -> asyncio.CancelledError | None:
         """Suspend the branch that leaves the block until the rollback has finished.
@@ -166,7 +168,12 @@ class Rollback(BranchGroup):
         """Execute an undo until it succeeds or a person skips it."""
         key = f"{self._attempt.claim.state.step_key_prefix}:{undo.position}"
         while (failure := await self._execute(undo, key)) is not None:
-            answer = await self._ask(self._question_after(undo, failure))
+            if failure["type"] == Withdrawn.__name__:  # the time limit has cut the undo off
+                self.time_limit.lift()  # whoever answers wants the rollback to finish
+                question = questions.about_overdue_undo(undo.name, self._branch.position)
+            else:
+                question = questions.about_failed_undo(undo.name, self._branch.position, failure)
+            answer = await self._ask(question)
             if answer == "skip":
                 self._skip(undo)
                 return
@@ -189,13 +196,6 @@ class Rollback(BranchGroup):
         failure: dict[str, Any] | None = await within(undo.variables, call.perform())
         self.time_limit.end_undo()
         return failure
-
-    def _question_after(self, undo: Undo, failure: dict[str, Any]) -> Question:
-        """Return the question about a failed undo. If the time limit has cut the undo off, also lift that limit."""
-        if failure["type"] != Withdrawn.__name__:
-            return questions.about_failed_undo(undo.name, self._branch.position, failure)
-        self.time_limit.lift()  # whoever answers wants the rollback to finish
-        return questions.about_overdue_undo(undo.name, self._branch.position)
 
     def _skip(self, undo: Undo) -> None:
         self._skipped_undos.append(undo.name)
@@ -259,11 +259,9 @@ class Rollback(BranchGroup):
         # An earlier pass has already waited here. If it went on to ask a person, return a placeholder question, so that
         # the caller replays the recorded request.
         if next_record is not None:
-            return (
-                questions.about_unfinished_work(SAGA, self.position, "earlier work")
-                if next_record.is_attention
-                else None
-            )
+            if next_record.is_attention:
+                return questions.about_unfinished_work(SAGA, self.position, "earlier work")
+            return None
         work = await self._unfinished_work.wait_for(self._branch, find_work)
         return None if work is None else questions.about_unfinished_work(work.name, work.position, work.description)
 
@@ -279,6 +277,9 @@ class _UndoTimeLimit:
 
     The default cleanup time never cuts off an undo. The undos share one period, which begins with the first undo after
     the cancel. A question to a person, or a wait for a step's limit, starts the period again.
+
+    `Rollback` brackets each undo with `begin_undo` and `end_undo`; the timer also runs between undos. The supervisor
+    calls `start` when a cancel arrives, in case an undo is already executing.
     """
 
     def __init__(self, attempt: Attempt, branch: Branch) -> None:
@@ -336,7 +337,7 @@ class _UndoTimeLimit:
         elif self._is_in_undo and wait is not None and wait.due_at and not wait.done():  # in a retry delay
             self._attempt.eviction.activate()
             self._attempt.scheduler.throw(wait, Withdrawn())
-        elif self._attempt.claim.state.open_requests:
+        elif self._attempt.claim.state.open_requests:  # the run is waiting for an answer, so allow another period
             self._expire_in(self._attempt.cancellation.clock.period_us + _RECHECK_US)
         else:  # the rollback is waiting for a commit or a thread
             self._expire_in(_RECHECK_US)

@@ -86,6 +86,7 @@ class EmbeddedSaga(Saga):
         position = branch.next_position()
         self._block = self._supervisor.open(position, self._replay_or_record_start(position))
         branch.enter_block(self._block.body_prefix)
+        # The callback runs as soon as the code in the block suspends for the first time.
         self._attempt.scheduler.loop.call_soon(setattr, self, "_has_yielded", True)
         return self
 
@@ -95,12 +96,22 @@ class EmbeddedSaga(Saga):
         recorded = check_recorded(attempt, position, _BlockEdge(STARTED))
         if recorded is not None:
             return int(decode(recorded.last.value)["branch"])
-        if attempt.history.has_passed(position) and attempt.stop_if_unclaimed("it has a new ctx.saga() before that"):
-            raise Unwind  # stop before writing a record, which corrected code would then fail to match
+        self._check_not_inserted(position, "it has a new ctx.saga() before that")
         body_branch = attempt.history.saga_branch_at(position)
         attempt.write_buffer.require_format(SAGAS)
         attempt.journal.record(c.Entry(STARTED, position, SAGA, value=encode({"branch": body_branch})))
         return body_branch
+
+    def _check_not_inserted(self, position: str, explanation: str) -> None:
+        """Stop the run if changed code would write a new record at `position`, ahead of records yet to be replayed.
+
+        Corrected code would fail to match such a record. `explanation` goes into the message of the mismatch.
+
+        Raises:
+            Unwind: the run has stopped with a mismatch.
+        """
+        if self._attempt.history.has_passed(position) and self._attempt.stop_if_unclaimed(explanation):
+            raise Unwind
 
     def _calling_branch(self, call_site: CallSite) -> Branch:
         """Return the branch that is calling the saga. Reject calls from code that `ctx.host` runs."""
@@ -169,8 +180,7 @@ class EmbeddedSaga(Saga):
             text = f"the undo {registration.name} does not run, since the rollback began before it was registered"
             attempt.claim.warn_once(f"{text}; register each undo before its step")
             return None
-        if attempt.history.has_passed(position) and attempt.stop_if_unclaimed("it has a new undo before that"):
-            raise Unwind
+        self._check_not_inserted(position, "it has a new undo before that")
         attempt.journal.record(registration.entry())
         return next(self._supervisor.new_undo_orders)
 
@@ -217,8 +227,7 @@ class EmbeddedSaga(Saga):
         position = self._branch.next_position()
         if check_recorded(attempt, position, _BlockEdge(COMPLETED)) is not None:
             return True
-        if attempt.history.has_passed(position) and attempt.stop_if_unclaimed("its saga ends before that"):
-            raise Unwind
+        self._check_not_inserted(position, "its saga ends before that")
         entry = c.Entry(COMPLETED, position, SAGA, value="{}")
         if self._may_miss_cancel(block):
             return await self._record_unless_cancelled(entry)
@@ -309,13 +318,14 @@ def _require_stack_room(frames: int) -> None:
 
 def _misuse_error(call_site: CallSite, problem: str) -> InvalidOptionError:
     """Return the error for a wrong use of `ctx.saga` or `Saga.undo`, with the location of the call."""
-    return InvalidOptionError(f"{call_site[0]} at {location_of(call_site)}", problem)
+    call_name = call_site[0]
+    return InvalidOptionError(f"{call_name} at {location_of(call_site)}", problem)
 
 
 class _BlockEdge(OperationCall):
     """The start or the normal end of a block, as a call that can be compared with the record at its position.
 
-    `type` is the type of the expected event: `STARTED` or `COMPLETED`.
+    `type` is the type of the expected event: `STARTED` or `COMPLETED`. The methods are hooks of `OperationCall`.
     """
 
     def __init__(self, type: str) -> None:
@@ -330,6 +340,7 @@ class _BlockEdge(OperationCall):
         return recorded.last.type == self._type
 
     def load(self, outcome: str) -> object:
+        """Raise an error, so that nobody can resolve a mismatch by accepting another record in place of the edge."""
         raise ValueError("no other record can be accepted for it")
 
 
@@ -353,6 +364,7 @@ class _UndoRegistration(DescribedStep):
         return recorded.last.value == self._value and super().has_name_of(recorded)
 
     def load(self, outcome: str) -> object:
+        """Raise an error unless a person may accept the record with this value in place of the registration."""
         if outcome != self._value:
             raise ValueError("only another undo of the same block can be accepted for it")
         return None

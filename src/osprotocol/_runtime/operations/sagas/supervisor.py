@@ -62,11 +62,16 @@ class SagaSupervisor:
         self._stored_phase = attempt.claim.state.saga
         """The value of `RunState.saga` that the store has, or was last sent."""
         self._has_seen_cancel = False
+        """Whether the rollbacks that were under way at the cancel have had their time limits started."""
         self._cleanup_started_at: int | None = None
         """When the cleanup time of a cancelled run began to count; None while it is not counting."""
         self._cleanup_timer: Timer | None = None
         self._halt_cause: Cause | None = None
-        """Why the attempt was halted; None if it was not. The cause ``error`` means that a block was abandoned."""
+        """Why the attempt was halted; None if it was not.
+
+        It is one of the `HALTING_CAUSES` (``timeout``, or ``cut-off`` at the end of the cleanup time), or ``error`` if
+        a block was abandoned.
+        """
         self.new_undo_orders = itertools.count(attempt.claim.state.event + 1)
 
     # ------------------------------------------------------------------- blocks
@@ -86,7 +91,7 @@ class SagaSupervisor:
         """Return whether a block around `position` has begun to roll back, in this pass or an earlier one."""
         for group in groups_around(position):
             block = self._open_blocks.get(group)
-            is_recorded = block is not None and f"{block.rollback_prefix}1" in self._attempt.history.recorded
+            is_recorded = block is not None and block.rollback_start in self._attempt.history.recorded
             if is_recorded or group in self._rollbacks:
                 return True
         return False
@@ -121,7 +126,8 @@ class SagaSupervisor:
         """
         while self._open_blocks:
             self._attempt.diagnostics.record(InvalidOptionError("ctx.saga", LEFT_OPEN_PROBLEM))
-            await self.roll_back(next(reversed(self._open_blocks.values())), "error").join(root)
+            innermost = next(reversed(self._open_blocks.values()))
+            await self.roll_back(innermost, "error").join(root)
 
     def _close(self, block: OpenBlock) -> None:
         """Forget a block that has completed or rolled back."""
@@ -190,7 +196,10 @@ class SagaSupervisor:
         if self._abandoned.covers(position):
             return True
         blocks = self._abandoned.blocks_to_abandon(position)
-        return bool(blocks) and blocks[-1].position not in self._rollbacks
+        if not blocks:
+            return False
+        outermost = blocks[-1]
+        return outermost.position not in self._rollbacks
 
     def abandon_around(self, position: str) -> bool:
         """Halt the attempt and abandon the blocks around `position`. Call this only if `can_abandon` is true.
@@ -201,7 +210,8 @@ class SagaSupervisor:
         if self._abandoned.covers(position):
             return True
         blocks = self._abandoned.blocks_to_abandon(position)
-        if self._abandoned.has_original_code_elsewhere(blocks[-1]):
+        outermost = blocks[-1]
+        if self._abandoned.has_original_code_elsewhere(outermost):
             return False
         self.halt("error")
         for block in blocks:
@@ -245,7 +255,8 @@ class SagaSupervisor:
         for block in reversed(blocks_to_roll_back):
             attempt.eviction.activate()
             if self._halt_cause in HALTING_CAUSES:
-                attempt.journal.record(self.roll_back(block, self._halt_cause).start_entry())
+                rollback = self.roll_back(block, self._halt_cause)
+                attempt.journal.record(rollback.start_entry())
             else:
                 self._abandon(block)
         return bool(blocks_to_roll_back)
@@ -277,6 +288,7 @@ class SagaSupervisor:
         clock = attempt.worker.clock
         since = self._cleanup_started_at or clock.now()
         deadline = attempt.cancellation.clock.deadline_after(since)
+        # Replace the timer on each call, because a step's retry delay may have moved the deadline.
         self._stop_cleanup_clock()
         if clock.now() >= deadline:
             self.halt("cut-off")

@@ -108,5 +108,5 @@ class UndoCall(StepCall):
         """Record a failure that the step's own tries have not recorded."""
         attempt = self.attempt
         await attempt.pass_boundary(self.branch, durable=False)
-        entry = self.entry("step.failed", encode(record_of_failure(self, error, 1)), attempt.worker.clock.now())
+        entry = self.entry("step.failed", encode(record_of_failure(self, error, tries=1)), attempt.worker.clock.now())
         await attempt.journal.record_outcome(self.branch, entry)

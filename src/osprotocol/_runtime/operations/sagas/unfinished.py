@@ -1,9 +1,12 @@
 """Finds the steps and child runs of a saga block that are still running, so that its rollback can wait for them.
 
-An undo that ran earlier would find nothing to undo, and the work could then still have its effect. Three kinds of work
-can outlast a block's code: child runs, the steps of *halted* code (see `supervisor.py`), and *abandoned threads*. Such
-a thread still executes a step that has timed out or was cancelled, because Python cannot stop a thread. The journal
-lists these threads, including those of child runs and of other workers.
+An undo that ran before that work had ended would find nothing to undo, and the work could still have its effect
+afterward. Three kinds of work can outlast a block's code:
+
+- Child runs.
+- The steps of *halted* code, which never continues, as after the run's timeout; see `supervisor.py`.
+- *Abandoned threads*, which still execute a step that has timed out or was cancelled, because Python cannot stop a
+  thread. The journal lists these threads, including those of child runs and of other workers.
 """
 
 from __future__ import annotations
@@ -48,7 +51,7 @@ class UnfinishedWork:
         self._children_by_group: dict[str, list[RunningWork]] = {}
         """A cache of the unfinished child runs, under the position of each group or block that contains them."""
         self._cached_child_event_count = -1
-        """How many starts and ends of child runs the journal had when that cache was filled."""
+        """How many starts and ends of child runs the journal had when that cache was filled; -1 before that."""
         self._condition_by_wait: dict[Wait, Callable[[], bool]] = {}
         """For each suspended rollback's wait, the condition under which `resume_waiting` resolves it."""
 
@@ -80,10 +83,8 @@ class UnfinishedWork:
         attempt = self._attempt
         if worker_key == attempt.worker.key:
             return True
-        return any(
-            row[0] == worker_key
-            for row in attempt.journal.read(attempt.worker.store.loop_reader.rows, "living_workers")
-        )
+        live_workers = attempt.journal.read(attempt.worker.store.loop_reader.rows, "living_workers")
+        return any(key == worker_key for key, *_ in live_workers)
 
     def children_in(self, block: OpenBlock) -> list[RunningWork]:
         """Return the child runs that the block's body has started and that have not ended."""

@@ -59,7 +59,8 @@ async def wait_for_budget(attempt: Attempt, branch: Branch, step: str) -> Except
     request_errors: list[Exception] = []
     # A run that is being cancelled may clean up regardless of its budget.
     while is_under_budget(attempt.claim.state.policy) and attempt.claim.state.cancel == "none":
-        exhausted, parent_id = exhausted_budget_of(attempt.claim.state), attempt.claim.state.parent_id
+        exhausted = exhausted_budget_of(attempt.claim.state)
+        parent_id = attempt.claim.state.parent_id
         if exhausted is None and parent_id is not None:
             exhausted = await await_read(attempt, branch, partial(_nearest_exhausted, parent_id), for_outcome=False)
         if exhausted is not None and not exhausted.is_final:
@@ -100,20 +101,23 @@ def _request_budget(attempt: Attempt, transaction: Transaction) -> None:
     state = transaction.state(attempt.claim.key)
     if not state.is_owned(attempt.claim.epoch):
         raise FencedError(attempt.claim.id)
-    # The runs from the owner of the exhausted budget down to this run.
-    lineage = [state]
-    while (exhausted := exhausted_budget_of(state)) is None and state.parent is not None and state.cancel == "none":
-        state = transaction.state(state.parent)
-        lineage.insert(0, state)
-    if exhausted is None or exhausted.is_final or state.is_final or state.cancel != "none":
-        return
-    if not any(request.is_open and is_for_budget(request) for request in state.requests):
-        command = _budget_request(transaction.next_request_key(), exhausted, transaction.journal(state.key))
-        transaction.apply(state.key, command)
+    # Walk up to the owner of the exhausted budget. `lineage` has the runs from that owner down to this run.
+    owner = state
+    lineage = [owner]
+    while (exhausted := exhausted_budget_of(owner)) is None and owner.parent is not None and owner.cancel == "none":
+        owner = transaction.state(owner.parent)
+        lineage.insert(0, owner)
+    if exhausted is None or exhausted.is_final:
+        return  # a person has granted or denied more budget meanwhile
+    if owner.is_final or owner.cancel != "none":
+        return  # the owner has ended or is being cancelled, so nobody can be asked
+    if not any(request.is_open and is_for_budget(request) for request in owner.requests):
+        command = _budget_request(transaction.next_request_key(), exhausted, transaction.journal(owner.key))
+        transaction.apply(owner.key, command)
     # Each child follows its parent's pause, even if a person had resumed that child separately.
     for parent, child in pairwise(lineage):
         transaction.apply(
-            child.key, c.Pause(f"run:{parent.id}", f"run {state.id} has spent its budget", following=True)
+            child.key, c.Pause(f"run:{parent.id}", f"run {owner.id} has spent its budget", following=True)
         )
 
 
@@ -173,5 +177,6 @@ def _costliest_steps(events: Sequence[Event], unit: str) -> list[dict[str, Any]]
             name = str(event.name if event.type == SPENT else child_name_by_position.get(event.name))
             total = total_by_name.setdefault(name, {"name": name, "usd": 0, "tokens": 0})
             cost = decode(event.value)
-            total["usd"], total["tokens"] = round(total["usd"] + cost["usd"], 9), total["tokens"] + cost["tokens"]
+            total["usd"] = round(total["usd"] + cost["usd"], 9)  # rounding hides the error of float addition
+            total["tokens"] += cost["tokens"]
     return sorted(total_by_name.values(), key=lambda total: total[unit], reverse=True)[:_STEPS_SHOWN]

@@ -86,5 +86,5 @@ class _CallTimer:
             return
         # Expire the scope before setting the stop signal. Otherwise a thread that obeys the signal could return half a
         # result in time.
-        self._scope.reschedule(0)
+        self._scope.reschedule(0)  # a deadline in the past
         self._step.stop_shared_signal()

@@ -1,8 +1,9 @@
 """Loads the checkpoint from which a step continues after an interruption or in a retry of its run.
 
 A *checkpoint* is a value that a long step saves with `current_step().save_checkpoint`. It is stored outside the
-journal, under the step's idempotency key. The step must not continue from it if it was saved by a call with other
-arguments, or if a later step may have undone the saved work. `_runtime/core/pools/checkpoints.py` does the saving.
+journal, under the step's idempotency key. The step must not continue from it if it was saved by a different call
+(another step, other arguments or other captured state), or if a later step may have undone the saved work.
+`_runtime/core/pools/checkpoints.py` does the saving.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ async def load_checkpoint(call: StepCall) -> None:
     # Commit first, so that the query sees every step that has run since the checkpoint and may have undone it.
     await attempt.pass_boundary(call.branch, durable=True)
     query = partial(_read_checkpoints, step_key, attempt.claim.state)
+    # The query may be slow, so it is not repeated after new events. Its result is not an outcome for the workflow.
     rows, discard_reason = await await_read(attempt, call.branch, query, is_long=True, for_outcome=False)
     if not rows:
         return
@@ -58,4 +60,7 @@ def _read_checkpoints(step_key: str, run: RunState, reader: Reader) -> tuple[lis
     There are several rows only for the step of an agent, which has a checkpoint for each tool call.
     """
     rows = checkpoints_of_step(reader, step_key)
-    return rows, next(filter(None, (reason_to_start_over(reader, row, run) for row in rows)), None)
+    for row in rows:
+        if reason := reason_to_start_over(reader, row, run):
+            return rows, reason
+    return rows, None

@@ -40,12 +40,10 @@ def warnings_for_retry(kept: History) -> list[str]:
 
     `kept` is the history that the new run inherits.
     """
-    records_with_outcome = (
-        record for record in (*kept.recorded.values(), *kept.reusable) if record.completed is not None
-    )
-    steps_with_outcome = (
-        {(record.name, record.position) for record in records_with_outcome} if kept.discarded_results else set()
-    )
+    if not kept.discarded_results:
+        return []
+    records = (*kept.recorded.values(), *kept.reusable)
+    steps_with_outcome = {(record.name, record.position) for record in records if record.completed is not None}
     discarded = ((step.name, step.position) for step in kept.discarded_results)
     return [_warning(name, position) for name, position in discarded if (name, position) not in steps_with_outcome]
 

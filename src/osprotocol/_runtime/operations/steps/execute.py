@@ -42,7 +42,7 @@ from osprotocol._runtime.operations.steps.limit import (
     missing_limit_error,
     pause_ms_of,
 )
-from osprotocol._runtime.operations.steps.retries import PlannedRetry, plan_retry, wait_for_retry
+from osprotocol._runtime.operations.steps.retries import PlannedRetry, schedule_retry, wait_for_retry
 from osprotocol._runtime.operations.steps.reuse import reuse_earlier_work
 from osprotocol._runtime.operations.steps.single_use import note_replayed
 from osprotocol._runtime.operations.steps.start import begins_at_once, start_entry, wait_to_begin
@@ -107,7 +107,7 @@ def _describe(
         return StepCall(attempt, branch, definition, Arguments(args, kwargs))
     inner, all_args, all_kwargs = unwrap_partial(fn, args, kwargs)
     call = StepCall(attempt, branch, step_definition(inner), Arguments(all_args, all_kwargs))
-    # The first release ignored the bound values. If the journal has a call in that form, match it in that form.
+    # Release 0.1 ignored the bound values. If the journal has a call in that form, match it in that form.
     legacy_definition = first_release.partial_step(
         attempt.history, call.position, fn, lambda: Arguments(args, kwargs).old_digests.first_release
     )
@@ -131,6 +131,7 @@ def _claim_record(call: StepCall) -> Recorded | None:
         return None
     if history.reusable.by_id:
         attempt.matcher.note_divergence(call.position)
+    # A record that was copied from another run has no code version.
     is_inherited = recorded.code is None and recorded.completed is not None
     if is_inherited:
         _note_inherited(call)
@@ -305,7 +306,7 @@ async def _handle_failed_try(
     if pause_ms_of(error) is not None and call.definition.options.limit is None:
         error = missing_limit_error(call, error)
     trace = _traceback_of_try(call, error, failures)
-    if (retry := await plan_retry(call, error, failures, trace)) is not None:
+    if (retry := await schedule_retry(call, error, failures, trace)) is not None:
         return retry
     info = {**record_of_failure(call, error, failures), "traceback": trace, CUT_OFF: is_cut_off}
     return _FinalFailure(info, redacted_copy(error))

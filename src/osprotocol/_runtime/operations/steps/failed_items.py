@@ -61,7 +61,8 @@ def item_repr(mapped: Callable[..., Any], item: Any, error: Exception) -> str:
         error: the failure.
     """
     if starts_runs(mapped):
-        function, args = _function_call(*workflow_call(mapped, (item,), {})[:2])
+        workflow, passed_args, _ = workflow_call(mapped, (item,), {})
+        function, args = _function_call(workflow, passed_args)
     else:
         function, args, _ = unwrap_partial(mapped, (item,), {})
     # Releases up to 0.5.0 recorded no items and always used the `repr`. The workflow may have passed that text on to a
@@ -108,7 +109,10 @@ def _item_of(branch: Branch, function: Callable[..., Any], arguments: CallArgume
     args, kwargs = arguments
     if branch.group.is_map:
         # The item is the last argument. The others come from a `partial`, and are the same for all items.
-        args, kwargs = (*[None] * (len(args) - 1), *args[-1:]), {}
+        # Blank them with None, so that the item keeps its place among the parameters.
+        blanks = [None] * (len(args) - 1)
+        args = (*blanks, *args[-1:])
+        kwargs = {}
     return [item_text(indexes, excerpt(function, args, kwargs))]
 
 

@@ -45,21 +45,22 @@ _IDLE_TIMEOUT_KEY = "idleTimeoutMs"
 """The key under which the record of a failure has the idle timeout that ended the last try, in milliseconds."""
 
 
-def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]:
-    """Return the JSON data that records the error with which a step fails for good, after `attempts` tries.
+def record_of_failure(call: StepCall, error: Exception, tries: int) -> dict[str, Any]:
+    """Return the JSON data that records the error with which a step fails for good, after so many `tries`.
 
     If a declared exception has parts that cannot be stored, the run gets a warning. In a strict workflow, the step
     fails with an `InvalidValueError` instead.
     """
-    info = _basic_fields(call, error, attempts)
+    info = _basic_fields(call, error, tries)
     if isinstance(error, Withdrawn):
         return info  # no code waits for this failure; `ctx.host` recognizes it by the name of its class
-    info |= call.excerpt(attempts) | item_fields(item_of_step(call))
+    info |= call.excerpt(tries) | item_fields(item_of_step(call))
     # A budget error comes from the engine and not from the function, so the step's codec does not apply.
     codec = None if isinstance(error, BudgetExceededError) else call.definition.options.codec
     if isinstance(codec, SharingCodec):
         with suppress(WorkflowDefinitionError):  # the attempt fails with this error anyway
-            info |= {} if (changes := codec.changes()) is None else {SHARED_KEY: changes}
+            if (changes := codec.changes()) is not None:
+                info[SHARED_KEY] = changes
     if codec is not None and (codec_data := codec.dump_error(error)) is not None:
         info["own"] = codec_data
         return info
@@ -76,9 +77,9 @@ def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[s
     return info | declared_fields
 
 
-def _basic_fields(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]:
+def _basic_fields(call: StepCall, error: Exception, tries: int) -> dict[str, Any]:
     """Return the fields that every failure has, for people and for the decision whether to retry the run."""
-    info = {**error_info(error), "attempts": attempts}
+    info = {**error_info(error), "attempts": tries}
     if call.no_retry_reason is not None:
         info["message"] = f"{info['message']} ({call.no_retry_reason})"
     if call.key is not None:
@@ -108,8 +109,10 @@ def exception_from_record(
     Raises:
         Unwind: the record does not fit the current code, so the run is stopped.
     """
+    # In order of priority, the exception is what the codec loads, the declared class, a timeout, or `StepFailedError`.
     failure: Exception | None = None
-    options, run_id = call.definition.options, info.get(FAILED_RUN_FIELD, call.attempt.claim.id)
+    options = call.definition.options
+    run_id = info.get(FAILED_RUN_FIELD, call.attempt.claim.id)
     # The record decides, and not the age of the run, because a new child run may have inherited an old record.
     is_from_first_release = first_release.is_failure_record(info)
     if is_from_first_release:
@@ -173,17 +176,15 @@ def declared_error(declared: tuple[type[Exception], ...], info: dict[str, Any]) 
     """
     exact_class, base_class = (subclass_named(name, *declared) for name in info["raises"])
     if "fields" not in info:
-        return _rebuild_second_release_error(exact_class or base_class, base_class, info)
+        return _rebuild_late_0_1_error(exact_class or base_class, base_class, info)
     error = None if exact_class is None else load_exception(exact_class, info)
-    return (
-        load_exception(base_class, {**info, "text": info["message"]})
-        if error is None and base_class is not None
-        else error
-    )
+    if error is None and base_class is not None:
+        return load_exception(base_class, {**info, "text": info["message"]})
+    return error
 
 
-def _rebuild_second_release_error(error_class: Any, base_class: Any, info: dict[str, Any]) -> Exception | None:
-    """Rebuild an exception from a record of release 62416b8, exactly as that release did.
+def _rebuild_late_0_1_error(error_class: Any, base_class: Any, info: dict[str, Any]) -> Exception | None:
+    """Rebuild an exception from a record of late release 0.1 (62416b8), exactly as that release did.
 
     The workflow may have passed the exception's text to a step, so the text must not change. If `error_class` cannot be
     instantiated or printed that way, use a class that has the recorded message. Return None if no class works.
@@ -193,14 +194,12 @@ def _rebuild_second_release_error(error_class: Any, base_class: Any, info: dict[
     try:
         error: Exception = error_class.__new__(error_class, *info["args"])
     except TypeError:
-        return (
-            None
-            if base_class in (None, error_class)
-            else _rebuild_second_release_error(subclass_with_message(base_class, info["message"]), None, info)
-        )
+        if base_class in (None, error_class):
+            return None
+        return _rebuild_late_0_1_error(subclass_with_message(base_class, info["message"]), None, info)
     error.__dict__.update(info.get("attributes", {}))
     try:
         str(error)
     except Exception:  # noqa: BLE001 - the user's code may raise anything
-        return _rebuild_second_release_error(subclass_with_message(error_class, info["message"]), None, info)
+        return _rebuild_late_0_1_error(subclass_with_message(error_class, info["message"]), None, info)
     return error

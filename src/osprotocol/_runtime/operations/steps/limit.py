@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
+from enum import Enum, auto
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -54,8 +55,24 @@ class _WaitingSteps:
             wake()
 
 
+class _Awaited(Enum):
+    """What a step has to wait for before it asks the store for a slot again."""
+
+    NOTHING = auto()
+    TICKET = auto()
+    """No ticket was free, so the step has not asked the store."""
+    WAKEUP = auto()
+    """The step has asked the store, and has neither received a slot nor been woken since."""
+
+
 class LimitedTries:
     """Takes and releases a slot of the limit for each try of one call.
+
+    Before a try, the step goes through these stages. All of them happen inside `wait_or_leave_queue`, which cleans up.
+
+    1. `take_slot` takes a ticket. If none is free, `wait_for_turn` waits for one, and the step starts over.
+    2. `take_slot` asks the store. If that queues the step, `wait_for_turn` waits for the wakeup, and it starts over.
+    3. The store grants the slot. The step is out of the queue and returns its ticket. `end_try` releases the slot.
 
     Attributes:
         _request: the request for a slot, which names the queue and the limit's numbers.
@@ -64,8 +81,7 @@ class LimitedTries:
         _wait: the future on which the branch waits to be woken, while it does.
         _may_be_queued: the store may have the step in its queue, perhaps from an earlier pass.
         _has_ticket: the step holds a ticket.
-        _needs_ticket: the last `take_slot` did not ask the store, because no ticket was free.
-        _must_wait: the step has asked for a slot, and has neither received one nor been woken since.
+        _awaited: what `wait_for_turn` waits for. `take_slot` sets it.
 
     Raises:
         WorkflowDefinitionError: the key function of the limit has failed.
@@ -73,10 +89,8 @@ class LimitedTries:
 
     def __init__(self, call: StepCall, limit: Limit) -> None:
         assert limit.name is not None, "the step's definition has named it"
-        queue_name, quota = (
-            step_queue_name(limit.name, key_for(call, limit)),
-            Quota(limit.runs, limit.starts, limit.per_ms),
-        )
+        queue_name = step_queue_name(limit.name, key_for(call, limit))
+        quota = Quota(limit.runs, limit.starts, limit.per_ms)
         self._call, self._attempt = call, call.attempt
         self._request = LimitedCall(call.position, call.name, limit.name, queue_name, quota)
         self._waiting_steps = call.attempt.local(_WaitingSteps)
@@ -85,18 +99,20 @@ class LimitedTries:
         self._process: LoadedProcess | None = None
         self._wait: Wait | None = None
         self._may_be_queued = _was_queued(call)
-        self._has_ticket = self._needs_ticket = self._must_wait = False
+        self._has_ticket = False
+        self._awaited = _Awaited.NOTHING
         call.attempt.journal.listen_for_step_wakeups(self._waiting_steps.on_step_woken)
 
     # ----------------------------------------------------------- before the try
 
     async def wait_or_leave_queue(self, waiting: Awaitable[Exception | None]) -> Exception | None:
-        """Await `waiting`, a call of `wait_to_begin`, and return its result.
+        """Await `waiting`, a call of `wait_to_begin`, and return its result: the error of an exceeded budget, or None.
 
         If the try does not begin, release everything that it holds, and leave the queue. The exception is a run that is
         being parked: its step stays in the queue, so that the store can wake the run.
         """
-        begins, position = False, self._call.position
+        position = self._call.position
+        begins = False
         self._waiting_steps.wake_by_position[position] = self._wake
         try:
             budget_error = await waiting
@@ -115,20 +131,24 @@ class LimitedTries:
         attempt, branch, answer = self._attempt, self._call.branch, Wait()
         self._has_ticket = self._has_ticket or self._tickets.try_acquire()
         # A step that is already in the queue asks even without a ticket.
-        self._needs_ticket = not (self._has_ticket or self._may_be_queued)
-        if self._needs_ticket:
+        if not self._has_ticket and not self._may_be_queued:
+            self._awaited = _Awaited.TICKET
             return False
-        if self._request.quota.starts is not None and self._call.definition.options.process:
+        has_rate_limit = self._request.quota.starts is not None
+        if has_rate_limit and self._call.definition.options.process:
             await self._take_process()
         # Set these before asking, because the wakeup may arrive in the same commit as the answer.
-        self._may_be_queued = self._must_wait = True
+        self._may_be_queued = True
+        self._awaited = _Awaited.WAKEUP
         self._slot = attempt.worker.step_limits.ask(
             attempt.write_buffer, self._request, partial(attempt.scheduler.resolve, answer)
         )
-        if not await attempt.scheduler.wait_on(branch, answer, is_busy=True):
+        is_granted = await attempt.scheduler.wait_on(branch, answer, is_busy=True)
+        if not is_granted:
             self._slot = None
             return False
-        self._may_be_queued = self._must_wait = False
+        self._may_be_queued = False
+        self._awaited = _Awaited.NOTHING
         self._release_ticket()
         # The run may have been paused or otherwise held while the answer was on its way.
         return not attempt.barrier.is_blocked(branch)
@@ -146,15 +166,17 @@ class LimitedTries:
         """
         attempt, branch = self._attempt, self._call.branch
         self._release()  # the try may hold a slot, if something other than the limit has kept it from beginning
-        if not (self._needs_ticket or self._must_wait) or branch.is_stopped:
+        if self._awaited is _Awaited.NOTHING or branch.is_stopped:
             return
-        # An agent's tool errors may be held back until this step ends. Let them check again, since it has to wait.
+        # In hosted code, whose operations each have a group, the error of an agent's tool may be waiting for this step
+        # to end. Tell it that the step is suspended; see `hosting/parallel_calls.py`.
         if branch.group is not None:
             wake_held_errors(attempt)
         with attempt.cancellation.waiting_for_limit(branch), self._call.time_limit_stopped():
-            if self._needs_ticket:
+            if self._awaited is _Awaited.TICKET:
                 await self._tickets.wait(attempt.scheduler, branch, is_busy=False)
-                self._has_ticket, self._needs_ticket = True, False
+                self._has_ticket = True
+                self._awaited = _Awaited.NOTHING
             else:
                 await self._wait_until_woken(until)
         # The step cannot use its turn now, and perhaps never will, as in code that a rollback has halted. So let other
@@ -174,16 +196,18 @@ class LimitedTries:
         try:
             await attempt.scheduler.wait_for_outcome(branch, self._call.position, wait)
         finally:
-            self._wait, self._must_wait = None, False
+            self._wait = None
+            self._awaited = _Awaited.NOTHING
 
     def _wake(self) -> None:
         """Resume the step after its ``step.woken`` event. If it is not waiting yet, make it skip the wait."""
         attempt, wait = self._attempt, self._wait
-        self._wait, self._must_wait = None, False
+        self._wait = None
+        if self._awaited is _Awaited.WAKEUP:
+            self._awaited = _Awaited.NOTHING
         if wait is not None:
-            attempt.outcome_queue.add(
-                Moment(attempt.worker.clock.now(), attempt.claim.last_seen_event), self._call.branch, wait, None, None
-            )
+            moment = Moment(attempt.worker.clock.now(), attempt.claim.last_seen_event)
+            attempt.outcome_queue.add(moment, self._call.branch, wait, entry=None, value=None)
 
     def _release_ticket(self) -> None:
         if self._has_ticket and not self._attempt.claim.is_over:
@@ -214,11 +238,13 @@ class LimitedTries:
         slot, self._slot = self._slot, None
         assert slot is not None
         release = partial(self._attempt.worker.step_limits.release, slot)
-        abandoned_thread.add_done_callback(lambda ended: release(0 if ended.cancelled() else _late_pause_ms(ended)))
+        abandoned_thread.add_done_callback(lambda thread: release(_late_pause_ms(thread)))
 
 
 def _late_pause_ms(thread: asyncio.Future[Any]) -> int:
     """Return the pause of the limit that an abandoned thread has asked for with its error; 0 if there is none."""
+    if thread.cancelled():
+        return 0
     return pause_ms_of(thread.exception()) or 0
 
 
@@ -237,6 +263,7 @@ def missing_limit_error(call: StepCall, retry_later: Exception) -> Exception:
 
 
 def _was_queued(call: StepCall) -> bool:
+    """Return whether an earlier pass may have left the call in a queue of the store."""
     return call.position in (call.attempt.history.queued_steps or ())
 
 

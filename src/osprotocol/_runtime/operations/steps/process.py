@@ -48,21 +48,22 @@ async def execute_in_process(
         session = attempt.worker.processes.take(branch)
         was_idle = session.is_used
         try:
-            event = await session.call(step, payload, modules, on_begin)
+            reply = await session.call(step, payload, modules, on_begin)
             # A reply before the function has begun means that the process could not load the call.
-            if event is not None and not session.has_begun:
+            if reply is not None and not session.has_begun:
                 session.kill()  # it may have a partly imported module
                 await asyncio.wrap_future(session.process.ended)
         finally:
             attempt.worker.processes.release(branch)
-        if event is not None:
+        if reply is not None:
             break
+        # There is no reply, so the process has died.
         if branch.has_lost:
             raise BranchStopped
         # A process that died while it was idle in the pool is no fault of this step, which then takes another.
         if session.has_begun or not was_idle:
             raise await _crash_error(call, session.process.ended.result(), session.has_begun)
-    kind, _, *details = event
+    kind, _, *details = reply
     if kind == "raised":
         raise unpack_error(details[0])
     data, losses = details
@@ -73,21 +74,25 @@ async def execute_in_process(
 
 async def _crash_error(call: StepCall, process_exit: ProcessExit, has_begun: bool) -> StepCrashedError:
     """Return the error for a step whose process has died, with the user's frames from its crash report, if any."""
-    # A negative code is the number of a signal. If the worker gets that signal too, the try will not count.
+    # A negative code is the number of a signal. If the worker gets the same signal, the try will not count.
     if -process_exit.code in STOP_SIGNALS:
         await wait_for_stop_notice(call.attempt)
-    if process_exit.code >= 0:
-        reason = f"exited with code {process_exit.code}"
-    else:
-        signal_name_by_number = {member.value: member.name for member in signal.Signals}
-        reason = f"was killed by {signal_name_by_number.get(-process_exit.code, f'signal {-process_exit.code}')}"
-        reason += (
-            ", perhaps for lack of memory"
-            if -process_exit.code == signal.SIGKILL
-            else f" ({signal.strsignal(-process_exit.code)})"
-        )
-    reason += "" if has_begun else " before the function began"
+    reason = _describe_exit(process_exit.code)
+    if not has_begun:
+        reason += " before the function began"
     error = StepCrashedError(call.attempt.claim.id, call.name, reason)
     frames = [line for line in process_exit.fault.splitlines() if is_user_code(line.strip().removeprefix('File "'))]
     vars(error)[REMOTE_TRACEBACK] = "\n".join(line for line in frames if '"<string>"' not in line) or None
     return error
+
+
+def _describe_exit(exit_code: int) -> str:
+    """Return in words how a process has ended. A negative code is the number of a signal."""
+    if exit_code >= 0:
+        return f"exited with code {exit_code}"
+    signal_number = -exit_code
+    name_by_number = {member.value: member.name for member in signal.Signals}
+    name = name_by_number.get(signal_number, f"signal {signal_number}")
+    if signal_number == signal.SIGKILL:
+        return f"was killed by {name}, perhaps for lack of memory"
+    return f"was killed by {name} ({signal.strsignal(signal_number)})"

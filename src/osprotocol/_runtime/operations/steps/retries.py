@@ -1,9 +1,15 @@
 """Decides whether a failed try of a step is followed by another, and waits for the delay between them.
 
-These are the step's own retries (``@step(retry=...)``), not retries of the run. Each delay is journaled as a
-``step.retrying`` record, so that it survives parking and crashes. The record has ``attempt`` (the number of failed
-tries), ``error``, ``until`` (when the next try is due) and ``paused`` (the run's total pause time so far). The next try
-is postponed by any time that the run spends paused after that.
+These are the step's own retries (``@step(retry=...)``), not retries of the run. After a failed try, `execute.py` calls
+`schedule_retry` and then `wait_for_retry`. A later pass that finds the delay in the journal calls `finish_retry_delay`.
+
+Each delay is journaled as a ``step.retrying`` record, so that it survives parking and crashes. Its fields are:
+
+- ``attempt``: the number of failed tries. Despite its stored name, it is unrelated to the run's `Attempt`.
+- ``error``: the error of the last try.
+- ``until``: when the next try is due. Any time that the run spends paused from then on postpones the try.
+- ``paused``: the run's total pause time so far, from which later pauses are measured.
+- The idempotency key, unless it derives from the position; and after the first failure, an excerpt of the arguments.
 """
 
 from __future__ import annotations
@@ -41,6 +47,7 @@ MIN_DELAY_ATTRIBUTE = "__osp_delay_us__"
 Adapters set it from a provider's ``Retry-After`` header.
 """
 _NEVER_RETRIED = (TerminalError, InvalidValueError, WorkflowDefinitionError, Withdrawn)
+"""The errors that end a step whatever its policy says. `Withdrawn` interrupts a try that is no longer wanted."""
 
 
 class PlannedRetry(NamedTuple):
@@ -48,8 +55,9 @@ class PlannedRetry(NamedTuple):
 
     Attributes:
         failed_at: when the previous try failed.
-        data: the value of the ``step.retrying`` record.
-        event: the number of that record's event.
+        data: the fields of the ``step.retrying`` record, without the excerpt.
+        event: an estimate of the number of that record's event, which is not committed yet. It only orders the end of
+            the delay among outcomes of the same instant.
     """
 
     failed_at: int
@@ -57,7 +65,7 @@ class PlannedRetry(NamedTuple):
     event: int
 
 
-async def plan_retry(call: StepCall, error: Exception, failures: int, trace: str | None) -> PlannedRetry | None:
+async def schedule_retry(call: StepCall, error: Exception, failures: int, trace: str | None) -> PlannedRetry | None:
     """Log a failed try, and journal the delay before the next try if there is to be one.
 
     Args:
@@ -72,11 +80,13 @@ async def plan_retry(call: StepCall, error: Exception, failures: int, trace: str
     retry = call.definition.options.retry
     _log_failed_try(call, error, failures, trace)
     is_final = isinstance(error, _NEVER_RETRIED) or debugger.is_quit(error)
+    # `retry.attempts` counts the retries, without the first try. `_traceback_of_try` in `execute.py` has the same test.
     if retry is None or failures > retry.attempts or is_final:
         return None
     delay_us = await _delay_us_after(call.attempt, retry, error, failures)
     if delay_us is None:
         return None
+    # If the try has read from an iterator argument that cannot be rewound, the next try would miss those items.
     if not call.rewind_iterators(error):
         call.attempt.claim.log("warning", f"step {call.name} is {call.no_retry_reason}", (call.name, call.position))
         return None
@@ -84,7 +94,7 @@ async def plan_retry(call: StepCall, error: Exception, failures: int, trace: str
 
 
 def has_error_callbacks(call: StepCall) -> bool:
-    """Return whether `plan_retry` may pass an error to a callback of the user's."""
+    """Return whether `schedule_retry` may pass an error to a callback of the user's."""
     retry = call.definition.options.retry
     return retry is not None and (retry.should_retry is not None or retry.on_retry is not None)
 
@@ -96,7 +106,7 @@ async def _delay_us_after(attempt: Attempt, retry: Retry, error: Exception, fail
     call_back = partial(attempt.worker.call_back, attempt.claim.key)
     if retry.should_retry is not None and not await call_back("should_retry", retry.should_retry, error):
         return None
-    # A run from the first release keeps that release's formula for the backoff.
+    # A run that release 0.1 started keeps that release's formula for the backoff.
     compute_backoff_us = first_release.step_backoff_of(attempt.claim.state)
     min_delay_us: int = vars(error).get(MIN_DELAY_ATTRIBUTE, 0)
     return max(compute_backoff_us(retry, failures, attempt.worker.ids.fraction()), min_delay_us)
@@ -105,14 +115,15 @@ async def _delay_us_after(attempt: Attempt, retry: Retry, error: Exception, fail
 async def _record_retry(call: StepCall, retry: Retry, error: Exception, failures: int, delay_us: int) -> PlannedRetry:
     """Journal the ``step.retrying`` record, and call the user's `on_retry`."""
     attempt = call.attempt
-    until = attempt.worker.clock.now() + delay_us
+    failed_at = attempt.worker.clock.now()
+    until = failed_at + delay_us
     info = error_info(error) | item_fields(item_of_step(call))
     data = {"attempt": failures, "error": info, "until": until, "paused": attempt.claim.state.paused_us}
     if call.key is not None:
         data[IDEMPOTENCY_KEY_FIELD] = call.key
-    with _showing_failure(call, until - delay_us, data):
+    with _showing_failure(call, failed_at, data):
         attempt.journal.record(call.entry("step.retrying", encode(data | call.excerpt(failures))))
-        planned = PlannedRetry(until - delay_us, data, attempt.claim.last_seen_event + 1)
+        planned = PlannedRetry(failed_at, data, event=attempt.claim.last_seen_event + 1)
         if retry.on_retry is not None:
             await attempt.worker.call_back(attempt.claim.key, "on_retry", retry.on_retry, error, failures)
     return planned
@@ -144,20 +155,26 @@ def _log_failed_try(call: StepCall, error: Exception, try_number: int, trace: st
 
 @contextmanager
 def _showing_failure(call: StepCall, failed_at: int, data: dict[str, Any]) -> Iterator[None]:
-    """Show the step's failure in the run's state during the block, and after it during the next try.
+    """Show people the step's failure and its next try, in the run's state. `data` is the ``step.retrying`` record.
 
-    If the block raises, the step has been stopped, and the failure is no longer shown. `data` is the value of the
-    ``step.retrying`` record.
+    What is shown depends on the stage:
+
+    - During the block: the failure, with the time at which the next try is due.
+    - After the block has raised: nothing, because the step has been stopped.
+    - After the block has ended normally: the failure, with a try that is due now. That stays until the next block
+      replaces it, or the step ends (see `StepCall.end_execution`).
     """
-    attempt, summary = call.attempt, {"attempt": data["attempt"], "error": data["error"]}
-    failed_try = c.FailedTry(failed_at, data["until"] - data["paused"], call.name, summary)
+    attempt = call.attempt
+    summary = {"attempt": data["attempt"], "error": data["error"]}
+    # `FailedTry.until` excludes the run's pause time so far. Readers add the current total, so a later pause counts.
+    failed_try = c.FailedTry(at=failed_at, until=data["until"] - data["paused"], step=call.name, data=summary)
     attempt.write_buffer.set_retrying(call.position, failed_try)
     try:
         yield
     finally:
         attempt.write_buffer.set_retrying(call.position, None)
-    now = attempt.worker.clock.now()
-    attempt.write_buffer.set_retrying(call.position, failed_try._replace(until=now - attempt.claim.state.paused_us))
+    due_now = attempt.worker.clock.now() - attempt.claim.state.paused_us
+    attempt.write_buffer.set_retrying(call.position, failed_try._replace(until=due_now))
 
 
 async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None:
@@ -175,14 +192,16 @@ async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None
     attempt = call.attempt
     if call.branch.is_stopped:
         raise BranchStopped
+    paused_since_us = attempt.claim.state.paused_us - paused_us
     # In a `ctx.first`, even a delay that is over goes through the queue, which orders it among the other branches.
-    if call.branch.race is None and until + attempt.claim.state.paused_us - paused_us <= attempt.worker.clock.now():
+    if call.branch.race is None and until + paused_since_us <= attempt.worker.clock.now():
         return
     wait = Wait()
     attempt.outcome_queue.add_timer(until, paused_us, event, call.branch, wait, is_retry=True)
     if attempt.cancellation.is_cleaning_up:
         attempt.cancellation.clock.exclude_retry_delay(wait.due_at)
-    # An agent's tool errors may be held back until this step ends. Let them check again, since it has to wait.
+    # In hosted code, whose operations each have a group, the error of an agent's tool may be waiting for this step to
+    # end. Tell it that the step is suspended; see `hosting/parallel_calls.py`.
     if call.branch.group is not None:
         wake_held_errors(attempt)
     await attempt.scheduler.wait_for_outcome(call.branch, call.position, wait)

@@ -155,9 +155,8 @@ async def _ask_what_happened(call: StepCall, begun: Event) -> Event | c.Entry | 
     payload = {"reason": "interrupted", "step": call.name, "key": position}
     record_at_position = attempt.history.recorded.get(position)
     if record_at_position is not None and record_at_position.is_attention:
-        begun = (
-            record_at_position.start_record
-        )  # the step is from an earlier attempt, so its position has only the request
+        # The step is from an earlier attempt, so its position has only the request.
+        begun = record_at_position.start_record
     choice = await _request(call, prompt, payload).ask(is_opened=begun.type == "request.opened")
     # Readers of the run's stream must drop whatever the interrupted try has sent.
     attempt.worker.running.parts.discard(StepParts(attempt.journal, call.name, position, 1))

@@ -46,6 +46,10 @@ class _ReplayedChanges(NamedTuple):
 class SharingCodec(StepCodec[Any]):
     """The codec of one call of a step. The step's function must run inside `run_try`, and the call inside `run_call`.
 
+    Within `run_call`, an executed step goes through `run_try` and then `dump`, which adds `changes` to the result. For
+    a replayed step, `load` queues the recorded changes with `replay`, and `run_call` applies them before it returns.
+    For a failure, `failures.py` calls `changes` and `replay` itself.
+
     Args:
         attempt: the attempt whose code makes the call.
         name: the name of the step.
@@ -80,7 +84,7 @@ class SharingCodec(StepCodec[Any]):
             raise
         await self._await_turn()
         for state in self._state_by_name.values():
-            state.undelivered[self._delivered] = None
+            state.undelivered[self._delivered] = None  # the dict is an ordered set
         return result
 
     async def _await_turn(self) -> None:
@@ -90,11 +94,13 @@ class SharingCodec(StepCodec[Any]):
         applying it would undo them.
         """
         hosted, states = hosting.get(), self._state_by_name.values()
+        # Alternate between waiting for the earlier outcomes and settling, until settling brings no further outcome.
         is_settled = False
         while hosted is not None and any(state.is_contended for state in states):
-            if earlier_deliveries := [
+            earlier_deliveries = [
                 delivery for state in states for delivery in state.undelivered if delivery is not self._delivered
-            ]:
+            ]
+            if earlier_deliveries:
                 await earlier_deliveries[-1].wait()
                 is_settled = False
             elif is_settled:
@@ -107,10 +113,9 @@ class SharingCodec(StepCodec[Any]):
         """Make the call, and return its outcome once the shared objects are as they were when the step ended."""
         states_by_id = self._attempt.local(_SharedStates)
         for name, root in self._root_by_name.items():
-            self._state_by_name[name] = states_by_id[id(root)] = states_by_id.get(id(root)) or self._new_state(
-                name, root
-            )
-            self._state_by_name[name].enter()
+            state = states_by_id.get(id(root)) or self._new_state(name, root)
+            self._state_by_name[name] = states_by_id[id(root)] = state
+            state.enter()
         try:
             return await call()
         finally:
@@ -155,8 +160,10 @@ class SharingCodec(StepCodec[Any]):
         Raises:
             WorkflowDefinitionError: a change cannot be stored.
         """
-        for name, state in self._state_by_name.items() if self._position is not None else ():
-            if (record := state.record(self._position or "", self._name)) is not None:
+        if self._position is None:
+            return None  # no try has begun
+        for name, state in self._state_by_name.items():
+            if (record := state.record(self._position, self._name)) is not None:
                 self._changes_by_name[name] = record
                 # Release 0.2.0 ignored changes of this kind, so its workers must not execute the run.
                 if state.needs_newer_format:
@@ -171,11 +178,14 @@ class SharingCodec(StepCodec[Any]):
         Raises:
             LookupError: the record changes an object that the step no longer receives.
         """
-        for name, changes in record["objects"].items() if self._position is None else ():
+        if self._position is not None:
+            return
+        for name, changes in record["objects"].items():
             if name not in self._state_by_name:
                 raise LookupError(f"the step changed {name}, which it no longer gets")
             state = self._state_by_name[name]
-            state.pending_replays.append(action := partial(self._apply, state, record["step"], changes))
+            action = partial(self._apply, state, record["step"], changes)
+            state.pending_replays.append(action)
             self._replayed.append(_ReplayedChanges(state, action, settles="settles" in changes))
 
     def _apply(self, state: SharedState, position: str, changes: dict[str, Any]) -> None:

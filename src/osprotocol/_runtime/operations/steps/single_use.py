@@ -58,7 +58,7 @@ class _IteratorUses(dict[int, IteratorUse]):
 def note_replayed(attempt: Attempt, name: str, identity: Identity) -> None:
     """Note that the result of the step `name` came from the journal, so that its iterators are still unread."""
     for source in _sources(identity):
-        attempt.local(_IteratorUses)[id(source)] = IteratorUse(_reference(source), name, True)
+        attempt.local(_IteratorUses)[id(source)] = IteratorUse(_reference(source), name, is_replayed=True)
 
 
 def register_iterators(attempt: Attempt, name: str, position: str, identity: Identity) -> None:
@@ -93,7 +93,7 @@ def register_iterators(attempt: Attempt, name: str, position: str, identity: Ide
             raise error
         attempt.claim.warn_once(str(error))
     for source in sources:
-        iterator_uses[id(source)] = IteratorUse(_reference(source), name, False)
+        iterator_uses[id(source)] = IteratorUse(_reference(source), name, is_replayed=False)
 
 
 class Bookmarks:
@@ -142,8 +142,13 @@ class OriginalsSnapshot:
 
         def skips(value: Any) -> bool:
             nonlocal parts_left
-            size = 1 + (base.__len__(value) if (base := container_base_of(type(value))) else 0)
-            if size > parts_left or (kind_of(value) not in LIVE_KINDS and self._scope.name_of(value) is not None):
+            # A value counts as one part, plus its items. The built-in base class counts those without the user's code.
+            base = container_base_of(type(value))
+            size = 1 + (base.__len__(value) if base else 0)
+            if size > parts_left:
+                return True
+            is_module_level_data = kind_of(value) not in LIVE_KINDS and self._scope.name_of(value) is not None
+            if is_module_level_data:
                 return True
             parts_left -= size
             return False
@@ -169,9 +174,10 @@ class OriginalsSnapshot:
         There is no warning if other code of the workflow may have made the change: another branch, or a task that code
         in `ctx.host` has created.
         """
-        if branch.has_concurrent_code or (
-            (hosted := hosting.get()) is not None and hosted.numbering.root.created_task_ids
-        ):
+        if branch.has_concurrent_code:
+            return
+        hosted = hosting.get()
+        if hosted is not None and hosted.numbering.root.created_task_ids:
             return
         # Each change is a list of the containers on the way to it, from the outermost.
         changed = [[value] for value, before in self._watched if has_changed(value, before)]
@@ -185,7 +191,8 @@ class OriginalsSnapshot:
             if self._matters(difference)
         ]
         for holders in changed:
-            if not any(map(self._scope.reaches, holders)):
+            is_outside_run = any(map(self._scope.reaches, holders))
+            if not is_outside_run:
                 description = f"a {type(holders[0]).__name__} of its workflow"
                 text = f"step {name!r} has changed {description}, which a replay will not do; return it instead"
                 attempt.claim.warn_once(text)
@@ -208,12 +215,8 @@ def _iterators_in_arguments(identity: Identity) -> list[Any]:
 
 def iterators_of(identity: Identity) -> list[Any]:
     """Return the iterators and streams that a call receives, in its arguments or otherwise, without duplicates."""
-    return list(
-        {
-            id(iterator): iterator
-            for iterator in (*_iterators_in_arguments(identity), *identity.captured_state.iterators)
-        }.values()
-    )
+    iterators = (*_iterators_in_arguments(identity), *identity.captured_state.iterators)
+    return list({id(iterator): iterator for iterator in iterators}.values())
 
 
 def _sources(identity: Identity) -> list[Any]:

@@ -76,10 +76,12 @@ async def wait_to_begin(call: StepCall, slots: Slots | None, limited: LimitedTri
         Unwind, BranchStopped: the run leaves memory, or another branch has failed.
     """
     attempt, branch = call.attempt, call.branch
-    expires_at = (
-        attempt.claim.state.expires_at if call.position == _FIRST_POSITION and _has_not_begun(attempt) else None
+    expires_at = None
+    if call.position == _FIRST_POSITION and _has_not_begun(attempt):
+        expires_at = attempt.claim.state.expires_at
+    expiry_timer = (
+        None if expires_at is None else attempt.worker.clock.call_at(expires_at, partial(_cancel_if_expired, attempt))
     )
-    expiry_timer = None if expires_at is None else attempt.worker.clock.call_at(expires_at, partial(_expire, attempt))
     try:
         while True:
             if expiry_timer is not None and _may_wait(call, slots):
@@ -121,7 +123,7 @@ async def _wait_for_turn(attempt: Attempt, limited: LimitedTries, expires_at: in
     """Wait in the queue of the step's limit, and end the run if it has expired meanwhile."""
     await limited.wait_for_turn(until=expires_at)
     if expires_at is not None:
-        _expire(attempt)
+        _cancel_if_expired(attempt)
 
 
 def _may_wait(call: StepCall, slots: Slots | None) -> bool:
@@ -167,19 +169,20 @@ async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
         if has_waited:
             attempt.journal.mark(_FIRST_POSITION, FirstStep(), FirstStep.BEGUN)
         if call.definition.options.at_most_once:
-            attempt.journal.record(entry := start_entry(call))
+            entry = start_entry(call)
+            attempt.journal.record(entry)
             attempt.write_buffer.set_starting(branch, entry)
         if has_waited or call.definition.options.at_most_once:
             await attempt.pass_boundary(branch, durable=True, waits_if_held=False)
             if attempt.barrier.is_blocked(branch):
                 return False
         if may_expire:
-            _expire(attempt)
+            _cancel_if_expired(attempt)
             # Set the marker in memory, even if none was stored, so that the next try of the step cannot expire.
             attempt.history.note_patch(_FIRST_POSITION, FirstStep.name, FirstStep.BEGUN)
         if attempt.claim.is_over:
             raise Unwind
-        attempt.write_buffer.set_starting(branch, None)
+        attempt.write_buffer.set_starting(branch, None)  # the try begins, so `withdraw_starts` leaves its start alone
         return True
     finally:
         if not attempt.claim.is_over:
@@ -197,10 +200,8 @@ def _has_not_begun(attempt: Attempt) -> bool:
     return attempt.claim.state.chapter == 1 and attempt.history.counts["run.claimed"] == 1
 
 
-def _expire(attempt: Attempt) -> None:
+def _cancel_if_expired(attempt: Attempt) -> None:
     """Cancel a run whose first step has not begun, if its expiry has passed."""
-    if (
-        hold_reason_of(attempt.claim.state, attempt.worker.clock.now()) == "expiry"
-        and attempt.claim.phase not in PARKED
-    ):
+    has_expired = hold_reason_of(attempt.claim.state, attempt.worker.clock.now()) == "expiry"
+    if has_expired and attempt.claim.phase not in PARKED:
         attempt.eviction.leave(c.EndCancelled(attempt.claim.epoch, "expired", "expiry"))

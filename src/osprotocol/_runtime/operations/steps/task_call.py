@@ -26,10 +26,11 @@ class PlainTaskCall(StepCall):
 
     If that try simply returns, its record has only the digests of the arguments' data, by which every release can match
     it. Before any other record or try, the arguments are loaded again, since the first try may have changed them. From
-    then on, the call behaves like any `StepCall`.
+    then on, the call behaves like any `StepCall`. The public methods other than `fits` override those of `StepCall`.
 
     Attributes:
         _declared: the step's definition before anything has wrapped it.
+        _has_tried: whether a try has already received the arguments.
         _reload: loads the arguments again; None once the call has been described fully.
         _variables: the context variables at the time of the call.
     """

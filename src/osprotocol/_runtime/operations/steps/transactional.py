@@ -41,7 +41,8 @@ def add_receipt(call: StepCall) -> None:
     """Wrap a call's function so that it runs in the transaction, and make the receipt's key its idempotency key."""
     key, definition, source = call.key, call.definition, call.definition.options.transaction
     if key is None or not has_receipt_key(call):
-        key = f"{call.attempt.claim.state.step_key_prefix}:{call.position}{RECEIPT_MARK}{random_uuid()[-12:]}"
+        random_part = random_uuid()[-12:]
+        key = f"{call.attempt.claim.state.step_key_prefix}:{call.position}{RECEIPT_MARK}{random_part}"
     assert source is not None
     receipt = Receipt(key, call.name, definition.result.load, functools.partial(_dump, call.attempt, definition))
     # A string is the alias of a Django database. Anything else creates SQLAlchemy sessions.
