@@ -66,8 +66,13 @@ CALLS = (
     Call("a worker is buried", membership, "reap"),
     # Claiming
     Call("a run is claimed", Claimer, "claim"),
-    Call("a claim is acted on", Worker, "begin"),
-    Call("a run is taken over", Worker, "begin", lambda worker, claimed: any(state.epoch > 1 for state, _ in claimed)),
+    Call("a claim is acted on", Worker, "start_attempts"),
+    Call(
+        "a run is taken over",
+        Worker,
+        "start_attempts",
+        lambda worker, claimed: any(state.epoch > 1 for state, _ in claimed),
+    ),
     Call("an attempt begins", Attempt, "start"),
     Call("an attempt has ended", Worker, "attempt_ended"),
     # Effects and records

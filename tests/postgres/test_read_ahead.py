@@ -102,7 +102,7 @@ def test_a_ready_run_is_announced_again_after_the_deletion_of_its_parts_has_lock
 
         def delete(transaction):
             expired_parts.delete_parts(transaction, [expired_parts.Deletion(key, None, 1)])
-            announced.append(transaction.notify_payload(None).ready)
+            announced.append(transaction.notify_payload(None).ready_count)
 
         commit(store, delete)
     assert announced == [1]

@@ -92,7 +92,7 @@ async def test_pages_do_not_read_history(tmp_path, monkeypatch, runs):
 
     def counted(read):
         def run(self, *arguments):
-            self.reader.set_progress_handler(lambda: bool(reads.append(1)), 1, id="counted")
+            self.connection.set_progress_handler(lambda: bool(reads.append(1)), 1, id="counted")
             return read(self, *arguments)
 
         return run

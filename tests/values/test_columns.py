@@ -197,7 +197,7 @@ def both_ways(monkeypatch: pytest.MonkeyPatch, work: Callable[[], Any]) -> None:
     found = []
     for many in (sys.maxsize, 8, 2):
         for module in _MODULES:
-            monkeypatch.setattr(f"osprotocol.{module}.MANY", many)
+            monkeypatch.setattr(f"osprotocol.{module}.MIN_BULK_ITEMS", many)
         found.append(work())
     assert found[1] == found[0]
     assert found[2] == found[0]

@@ -152,7 +152,7 @@ class RecordedEngine(EmbeddedEngine):
 
     async def backup(self, target: Path) -> None:
         with closing(apsw.Connection(":memory:")) as copy:
-            with copy.backup("main", self.store.loop_reader.reader, "main") as copying:
+            with copy.backup("main", self.store.loop_reader.connection, "main") as copying:
                 copying.step()
             mark_as_backup(
                 lambda name, *values: copy.execute(QUERIES[name], values).fetchall(), self.store.path, self.clock.now()
