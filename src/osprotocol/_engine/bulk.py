@@ -60,6 +60,17 @@ class _Target(NamedTuple):
     selected_ancestor_ids: tuple[str, ...] = ()
 
 
+class _Deferred:
+    """The outcome for a run that its batch has left alone, and that is put into the next batch."""
+
+
+_Outcome = RunState | BulkResult | _Deferred
+"""What the writer operation for one run returns.
+
+Usually that is the run's state, from which `_commit_one` builds the result. A `BulkResult` is reported as it is.
+"""
+
+
 def _actor_for_run(name: str, actor: Acting | None) -> Acting | None:
     """Return the actor with an ``Idempotency-Key`` that is specific to one run.
 
@@ -71,7 +82,7 @@ def _actor_for_run(name: str, actor: Acting | None) -> Acting | None:
     return replace(actor, reply_key=f"{actor.reply_key}\n{name}")
 
 
-def _in_result_order(members: list[_Target], command: c.ControlCommand) -> list[_Target]:
+def _in_result_order(targets: list[_Target], command: c.ControlCommand) -> list[_Target]:
     """Return the runs in the order in which their results are reported.
 
     A cancel or pause keeps the caller's order. A resume or retry makes runs ready, so it goes oldest first, and workers
@@ -79,23 +90,24 @@ def _in_result_order(members: list[_Target], command: c.ControlCommand) -> list[
     would otherwise resume them before their own turn.
     """
     if not isinstance(command, c.Resume | c.RetryRun):
-        return members
-    members = sorted(members, key=lambda member: member.run.key)
+        return targets
+    targets = sorted(targets, key=lambda target: target.run.key)
     if isinstance(command, c.Resume):
-        ordered_ids = families_in_order((member.run.id, member.run.parent_id) for member in members)
+        ordered_ids = families_in_order((target.run.id, target.run.parent_id) for target in targets)
         index_by_id = {run_id: index for index, run_id in enumerate(ordered_ids)}
-        members.sort(key=lambda member: index_by_id[member.run.id])
-    return members
+        targets.sort(key=lambda target: index_by_id[target.run.id])
+    return targets
 
 
-def _parents_first(members: list[_Target], reader: Reader) -> list[_Target]:
+def _parents_first(targets: list[_Target], reader: Reader) -> list[_Target]:
     """Return the runs with `selected_ancestor_ids` filled in, each right behind its listed ancestors.
 
     A family then mostly shares a commit. Ancestors that are not listed are read too, because they may link a listed run
     to a listed grandparent.
     """
-    index_by_id = {member.run.id: index for index, member in enumerate(members)}
-    parent_by_id = {member.run.id: member.run.parent_id for member in members}
+    index_by_id = {target.run.id: index for index, target in enumerate(targets)}
+    parent_by_id = {target.run.id: target.run.parent_id for target in targets}
+    # Each round reads one more generation. An ancestor that cannot be read counts as having no parent.
     while unloaded_ids := sorted(
         {parent_id for parent_id in parent_by_id.values() if parent_id and parent_id not in parent_by_id}
     ):
@@ -103,11 +115,16 @@ def _parents_first(members: list[_Target], reader: Reader) -> list[_Target]:
             parent_by_id[run_id] = run_or_error.parent_id if isinstance(run_or_error, RunState) else None
 
     def selected_lineage(run_id: str | None) -> tuple[str, ...]:
-        return () if run_id is None else selected_lineage(parent_by_id[run_id]) + (run_id,) * (run_id in index_by_id)
+        """Return the ids of those among a run and its ancestors that are listed, outermost first."""
+        if run_id is None:
+            return ()
+        lineage = selected_lineage(parent_by_id[run_id])
+        return (*lineage, run_id) if run_id in index_by_id else lineage
 
-    members = [member._replace(selected_ancestor_ids=selected_lineage(member.run.parent_id)) for member in members]
+    targets = [target._replace(selected_ancestor_ids=selected_lineage(target.run.parent_id)) for target in targets]
+    # The key is the path from the outermost listed ancestor, so [2] and its child [2, 0] come before [3].
     return sorted(
-        members, key=lambda member: [index_by_id[run_id] for run_id in (*member.selected_ancestor_ids, member.run.id)]
+        targets, key=lambda target: [index_by_id[run_id] for run_id in (*target.selected_ancestor_ids, target.run.id)]
     )
 
 
@@ -116,12 +133,16 @@ class BulkAction:
 
     Each run is a writer operation of its own, so its rejection affects no other run.
 
+    `results` calls `_commit_next_batch`, which calls `_commit_one` for each run. The writer then executes `_apply` and
+    `_decide` inside its transaction, and executes them again after a conflict. On PostgreSQL it may also execute them
+    as a dry run, which only discovers their reads (`_postgres/commits/dry_run.py`).
+
     Attributes:
         _batch: the runs whose operations are being committed.
         _max_batch_size: the most runs in a batch. It shrinks after a conflict, and doubles after each batch, up to a
             page.
         _transaction: the transaction in which the last operation was executed, to notice when a new one begins.
-        _transaction_start_index: the index in `_batch` at which that transaction began; -1 before the batch's first
+        _transaction_start_index: the index in `_batch` at which that transaction began; None before the batch's first
             transaction.
     """
 
@@ -131,7 +152,7 @@ class BulkAction:
         self._batch: list[_Target] = []
         self._max_batch_size = limits.PAGE_SIZE
         self._transaction: Transaction | None = None
-        self._transaction_start_index = -1
+        self._transaction_start_index: int | None = None
 
     async def results(self, names: Sequence[str], find: RunFinder) -> AsyncIterator[BulkResult]:
         """Apply the command to the runs, and yield each run's result once it is durable.
@@ -144,7 +165,7 @@ class BulkAction:
         """
         readers = self._worker.readers
         actor = acting.get()
-        members: list[_Target] = []
+        targets: list[_Target] = []
         for offset in range(0, len(names), limits.PAGE_SIZE):
             run_or_error_by_name = await readers.read(
                 partial(find_each, run_ids=names[offset : offset + limits.PAGE_SIZE], find=find)
@@ -153,11 +174,11 @@ class BulkAction:
                 if isinstance(run_or_error, OSProtocolError):
                     yield rejected(name, run_or_error)
                 else:
-                    members.append(_Target(name, run_or_error, _actor_for_run(name, actor)))
+                    targets.append(_Target(name, run_or_error, _actor_for_run(name, actor)))
 
-        pending = _in_result_order(members, self._command)
-        unreported = deque(member.name for member in pending)
-        cancels_children = isinstance(self._command, c.Cancel) and any(member.run.parent_id for member in pending)
+        pending = _in_result_order(targets, self._command)
+        unreported = deque(target.name for target in pending)
+        cancels_children = isinstance(self._command, c.Cancel) and any(target.run.parent_id for target in pending)
         if cancels_children:
             pending = await readers.read(partial(_parents_first, pending))
 
@@ -174,24 +195,28 @@ class BulkAction:
         Runs that have a result are removed from `pending`. Deferred runs stay at its front, for the next batch.
         """
         self._batch = pending[: self._max_batch_size]
-        self._transaction_start_index = -1
+        self._transaction_start_index = None
         if isinstance(self._command, c.RetryRun):
-            event_totals = list(accumulate(member.run.chapter_length for member in self._batch))
+            event_totals = list(accumulate(target.run.chapter_length for target in self._batch))
             # A retry copies its run's journal, so limit the events in the batch, but always keep one run.
             del self._batch[bisect_right(event_totals, _MAX_EVENTS_PER_COMMIT, lo=1) :]
         results = await asyncio.gather(*map(self._commit_one, range(len(self._batch))))
-        deferred = [member for member, result in zip(self._batch, results, strict=True) if result is None]
+        deferred = [
+            target for target, result in zip(self._batch, results, strict=True) if isinstance(result, _Deferred)
+        ]
         pending[: len(results)] = deferred
         self._max_batch_size = min(2 * self._max_batch_size, limits.PAGE_SIZE)
-        return {result.run_id: result for result in filter(None, results)}
+        return {result.run_id: result for result in results if isinstance(result, BulkResult)}
 
-    async def _commit_one(self, index: int) -> BulkResult | None:
-        """Commit the command for one run of the batch, and return the run's result; None if the run is deferred.
+    async def _commit_one(self, index: int) -> BulkResult | _Deferred:
+        """Commit the command for one run of the batch, and return the run's result unless the run is deferred.
 
         If a worker has to allow the cancel, this also waits a limited time for the verdict.
         """
         name, run, *_ = self._batch[index]
-        command, verdict, message = self._command, Verdict(), None
+        command = self._command
+        verdict = Verdict()
+        message = None
         # Generate the id outside the operation, which the writer may execute more than once.
         new_id = self._worker.ids.run_id(self._clock.now()) if isinstance(command, c.RetryRun) else ""
 
@@ -200,11 +225,12 @@ class BulkAction:
                 self._router.watch(run.key, verdict.on_update)
 
         try:
-            state = await self._writer.execute(
+            outcome = await self._writer.execute(
                 partial(self._apply, index, new_id), force_sync=True, on_durable=watch_for_verdict, is_pure=True
             )
-            if not isinstance(state, RunState):
-                return state
+            if not isinstance(outcome, RunState):
+                return outcome
+            state = outcome
             status = state.status
             if isinstance(command, c.Cancel):
                 if state.cancel == "asked":
@@ -220,22 +246,22 @@ class BulkAction:
             message = PAUSING
         return BulkResult(run_id=name, ok=True, status=status, message=message)
 
-    def _apply(self, index: int, new_id: str, transaction: Transaction) -> RunState | BulkResult | None:
+    def _apply(self, index: int, new_id: str, transaction: Transaction) -> _Outcome:
         """Execute the writer operation for one run of the batch, and return what `_decide` returns.
 
         The first operation in each transaction prefetches the rows for the rest of the batch. A run beyond the current
-        batch size is deferred, which returns None.
+        batch size is deferred.
         """
         if transaction is not self._transaction and not transaction.is_dry_run:
             # A new transaction that begins no further into the batch than the last one is a retry after a conflict.
             # Shrink the batch, because a large one could lose to busy workers every time.
-            if index <= self._transaction_start_index:
+            if self._transaction_start_index is not None and index <= self._transaction_start_index:
                 self._max_batch_size = max(1, min(self._max_batch_size, len(self._batch)) // 4)
             self._transaction = transaction
             self._transaction_start_index = index
             self._prefetch(transaction, self._batch[index : self._max_batch_size])
         if index >= self._max_batch_size:
-            return None
+            return _Deferred()
         # Workers claim runs in the order in which they became ready, so let the time advance between the runs.
         transaction.now = max(transaction.now, self._clock.now())
         try:
@@ -244,44 +270,40 @@ class BulkAction:
             transaction.drop_staged()
             return rejected(self._batch[index].name, damage)
 
-    def _decide(self, transaction: Transaction, member: _Target, new_id: str) -> RunState | BulkResult | None:
+    def _decide(self, transaction: Transaction, target: _Target, new_id: str) -> _Outcome:
         """Apply the command to one run in the transaction. `new_id` is the id for the new run of a retry.
-
-        Returns:
-            The run's state, from which the caller builds the result; a finished result; or None to defer the run to the
-            next batch.
 
         Raises:
             RunNotFoundError: the run was deleted after the lookup. Another run may have its key by now.
         """
-        (name, run, actor, selected_ancestor_ids), command = member, self._command
+        name, run, actor, selected_ancestor_ids = target
+        command = self._command
         if (state := transaction.state_if_any(run.key)) is None or state.id != run.id:
             raise RunNotFoundError(name)
         if selected_ancestor_ids and state.status is RunStatus.CANCELLED and not run.is_final:
             return state  # the cancel of an ancestor has ended the run since the lookup
         # If the cancel of a listed ancestor awaits its verdict, leave this run alone: that cancel may be vetoed.
-        for ancestor in (
-            ancestors(state, transaction.state_if_any) if selected_ancestor_ids and not state.is_final else ()
-        ):
-            if ancestor.cancel == "asked" and ancestor.id in selected_ancestor_ids:
+        if selected_ancestor_ids and not state.is_final:
+            for ancestor in ancestors(state, transaction.state_if_any):
+                if ancestor.cancel != "asked" or ancestor.id not in selected_ancestor_ids:
+                    continue
                 if any(other.run.key == ancestor.key for other in self._batch):
-                    return None  # this batch waits for the verdict, so defer the run
+                    return _Deferred()  # this batch waits for the verdict
                 # An earlier batch waited for the verdict in vain. When a worker gives it, it applies to this run too.
                 return BulkResult(run_id=name, ok=True, status=state.status, message=CANCELLING)
         if not isinstance(command, c.RetryRun):
             return transaction.apply(run.key, command, actor=actor).state
-        new_run = retry_fork.NewRun(
-            new_id, "retry", None, command.again or name in command.again_for, command.by, actor
-        )
+        again = command.again or name in command.again_for
+        new_run = retry_fork.NewRun(new_id, kind="retry", after_step=None, again=again, by=command.by, actor=actor)
         check_person(new_run.by)
         retry_fork.retry_or_fork(transaction, run.key, new_run)
         return state
 
-    def _prefetch(self, transaction: Transaction, members: Sequence[_Target]) -> None:
+    def _prefetch(self, transaction: Transaction, targets: Sequence[_Target]) -> None:
         """Load the rows that the operations of these runs will read, in a few round trips for all of them."""
-        runs, replies_since = [member.run for member in members], transaction.replies_since
+        runs, replies_since = [target.run for target in targets], transaction.replies_since
         keys = [(run.key,) for run in runs]
-        actors = (member.actor for member in members if member.actor)
+        actors = (target.actor for target in targets if target.actor)
         transaction.prefetch("find_reply", ((actor.reply_key, replies_since) for actor in actors if actor.reply_key))
         transaction.preload(key for run in runs for key in (run.key, run.parent) if key is not None)
         if isinstance(self._command, c.RetryRun):
@@ -289,7 +311,8 @@ class BulkAction:
             transaction.prefetch("taken_by", keys)
             transaction.prefetch("requests_of_run", keys)
             # Also load the descendants, if there are any and not too many.
-            if len(runs) < len(family := transaction.prefetch("family", keys)) <= _MAX_EVENTS_PER_COMMIT:
+            family = transaction.prefetch("family", keys)
+            if len(runs) < len(family) <= _MAX_EVENTS_PER_COMMIT:
                 transaction.preload(key for key, _, _ in family)
                 transaction.prefetch("requests_of_run", ((key,) for key, _, _ in family))
                 transaction.prefetch("load_run_by_id", ((run_id,) for _, run_id, _ in family))

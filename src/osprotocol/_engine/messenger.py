@@ -6,7 +6,7 @@ update of the run or else from a read. A call that times out, or whose run ends,
 received it.
 
 Sending also does some housekeeping: it wakes parked runs that need newer code to read the message, and deletes old
-messages.
+messages. `_store/messages.py` stores messages, and `_store/message_scope.py` decides which are old.
 """
 
 from __future__ import annotations
@@ -56,6 +56,18 @@ class _SendOutcome(NamedTuple, Generic[T]):
     keys_to_wake: list[int]
 
 
+class _CallStatus(NamedTuple):
+    """What a read has found out about a call. If both fields are None, the call is lost and has to be sent again.
+
+    Attributes:
+        answer: the stored answer, as JSON, if there is one.
+        run_state: the run's current state, if the call is stored but unanswered.
+    """
+
+    answer: str | None = None
+    run_state: RunState | None = None
+
+
 class _CallWaiter:
     """A run's listener that wakes one caller when the caller's call may be over.
 
@@ -84,7 +96,8 @@ class _CallWaiter:
         if own_answer is not None and decode(own_answer)["outcome"] != "withdrawn":
             self.answer = str(own_answer)
         # If events are missing between the last one seen and this update's first, the answer may be among them.
-        if own_answer is not None or update.event - len(update.records) > self.last_seen_event:
+        has_gap = update.event - len(update.records) > self.last_seen_event
+        if own_answer is not None or has_gap:
             self.wakeup.set()
         self.last_seen_event = max(self.last_seen_event, update.event)
 
@@ -165,13 +178,15 @@ class Messenger:
                 answer = await self._send_and_wait(key, run_id, call, waiter, deadline)
         finally:
             stop_listening()
-        outcome, large_value = decode(answer)["outcome"], large_value_in(answer)
+        outcome = decode(answer)["outcome"]
+        large_value = large_value_in(answer)
         if large_value is None:
             value_json = str(value_in(answer, "value")).encode()
         else:
             value_json = await self.readers.read(lambda reader: reader.large_value(large_value.digest), ())
         if outcome != "replied":
-            raise CallError(run_id, call.name, outcome, decode(value_json), outcome != "invalid")
+            was_read = outcome != "invalid"
+            raise CallError(run_id, call.name, outcome, decode(value_json), was_read)
         return value_json
 
     async def _send_and_wait(
@@ -188,19 +203,22 @@ class Messenger:
         """
 
         def send(
-            transaction: Transaction, message: Message, by: str, who: Acting | None
+            transaction: Transaction, message: Message, by: str, actor: Acting | None
         ) -> _SendOutcome[tuple[RunState, bool]]:
             state = transaction.state_if_any(key)
             if state is None:
                 raise RunNotFoundError(run_id)
             waiter.last_seen_event, waiter.answer = state.event, None
-            waiter.message_number, is_new = messages.send_call(transaction, state, message, by, who)
+            waiter.message_number, is_new = messages.send_call(transaction, state, message, by, actor)
             return _SendOutcome((state, is_new), [key] if state.owner is None else [])
 
         failovers_before = self.store.counters.failovers
+        state, is_new = await self._commit(call, send)
         # A repeated call may have been answered already, so only a new one waits before the first read.
-        (state, must_wait), was_read = await self._commit(call, send), False
-        number = waiter.message_number
+        must_wait = is_new
+        was_read = False  # whether the run had received the call, so that it could not be withdrawn
+        number = waiter.message_number  # None if the run had already ended
+        # The answer will come from another process, so its commits must be noticed at once.
         if key not in self.store.owned:
             self.router.feed.resume_signals()
         while number is not None:
@@ -216,10 +234,13 @@ class Messenger:
             # Clear before the read, so that an update during the read is not lost.
             waiter.wakeup.clear()
             self.check_open()
-            answer_or_state = await self.readers.read_small(partial(_read_answer_or_state, state, call, number), ())
-            if not isinstance(answer_or_state, RunState):
-                return answer_or_state
-            state, must_wait = answer_or_state, True
+            status = await self.readers.read_small(partial(_read_call_status, state, call, number), ())
+            if status.answer is not None:
+                return status.answer
+            if status.run_state is None:
+                return None  # The call is lost.
+            state = status.run_state
+            must_wait = True
             if state.is_final or is_past_deadline:
                 withdraw = partial(messages.withdraw_call, key=key, name=call.name, number=number)
                 was_read = not await self.writer.execute(withdraw, force_sync=True, is_pure=True)
@@ -242,20 +263,25 @@ def _after_sending(transaction: Transaction, sent: list[_SendOutcome[T]]) -> lis
         the watermark below which messages may be deleted, and at most the first sender is asked to.
     """
     new_code.wake_for_messages(transaction, dict.fromkeys(key for message in sent for key in message.keys_to_wake))
-    outcomes = [message_scope.delete_old_messages(transaction) for _ in sent[::_MESSAGES_PER_CLEANUP]]
-    return [(message.result, index == 0 and "stale" in outcomes) for index, message in enumerate(sent)]
+    cleanups = [message_scope.delete_old_messages(transaction) for _ in range(0, len(sent), _MESSAGES_PER_CLEANUP)]
+    is_watermark_stale = "stale" in cleanups
+    return [(message.result, index == 0 and is_watermark_stale) for index, message in enumerate(sent)]
 
 
-def _read_answer_or_state(run: RunState, call: Message, number: int, reader: Reader) -> str | RunState | None:
-    """Return the stored answer to a call, or the run's current state if the call is still unanswered.
+def _read_call_status(run: RunState, call: Message, number: int, reader: Reader) -> _CallStatus:
+    """Read the answer to a call, or else the run's current state.
 
-    Return None if the run no longer exists, or the call is no longer stored under `number`.
+    The call is lost if the run no longer exists, or the call is no longer stored under `number`.
     """
     reader.require_durable()
     _, answer = messages.find_call(reader, run, call)
     if answer is not None:
-        return answer
+        return _CallStatus(answer=answer)
     state = reader.load(run.key)
     # On the event loop, these reads are not one snapshot, and the run's last commit may lie between them.
     stored_number, answer = messages.find_call(reader, run, call)
-    return answer or (state if stored_number == number else None)
+    if answer:
+        return _CallStatus(answer=answer)
+    if stored_number != number:
+        return _CallStatus()
+    return _CallStatus(run_state=state)

@@ -7,6 +7,10 @@ it was stored before they write anything.
 
 The base class `Follower` reads what other processes have committed, on the thread of the `NotificationListener`. While
 nothing in the process works or waits, the store rests: it stops listening and keeps only one connection.
+
+To follow a commit, read `commit`, `_commit_with_retries`, `_decide_and_write`, `_send_commit` and `_publish_commit`. An
+*assumption* is a read that a try skips, and that its commit verifies (`commits/transaction.py`). A *gap* is a change by
+another process that this process has not seen when it commits to the same run (`Follower._read_gaps`).
 """
 
 from __future__ import annotations
@@ -82,6 +86,11 @@ class PostgresStore(Follower):
 
     Creating it connects to the server, migrates the schema and starts the background threads.
 
+    The writer calls `commit` under `lock`. Blocking callers call `commit_alone` without it, so several commits can be
+    in progress at once. Each has its own connection and `_RetryState`. They share `_use_turn_lock_until_s` and
+    `_had_rare_keys`, which are hints: a lost update only costs time. `Follower` lists which threads use its state; this
+    class changes that state only through the methods of `Follower`.
+
     Args:
         address: the parsed URL of the database.
         clock: provides the instant of each commit.
@@ -110,6 +119,7 @@ class PostgresStore(Follower):
         self._closed = False
         # This is None unless the event loop is blocked in `wait_until_sending`.
         self._sending: threading.Event | None = None
+        # Until this time on the monotonic clock, commits take the turn lock; see `PostgresTransaction.lock`.
         self._use_turn_lock_until_s = 0.0
         # Carries `PostgresTransaction.had_rare_keys` from one commit to the next.
         self._had_rare_keys = False
@@ -287,12 +297,19 @@ class PostgresStore(Follower):
 
     def _begin_try(self, connection: Connection, operations: list[Operation], retry_state: _RetryState) -> _CommitTry:
         """Create the transaction for one try. Nothing is sent to the server yet."""
-        transaction = PostgresTransaction(connection, self.address.schema, self._keys, self.owned, self.clock.now())
+        now = self.clock.now()
         begun_at_s = monotonic_s()
-        # The query that verifies an assumption needs the indexes.
-        transaction.may_assume = retry_state.may_assume and not self._queries.lacks_indexes
-        transaction.uses_turn_lock = begun_at_s < self._use_turn_lock_until_s
-        transaction.had_rare_keys = self._had_rare_keys
+        transaction = PostgresTransaction(
+            connection,
+            self.address.schema,
+            self._keys,
+            self.owned,
+            now,
+            # The query that verifies an assumption needs the indexes.
+            may_assume=retry_state.may_assume and not self._queries.lacks_indexes,
+            uses_turn_lock=begun_at_s < self._use_turn_lock_until_s,
+            had_rare_keys=self._had_rare_keys,
+        )
         return _CommitTry(transaction, operations, begun_at_s)
 
     def _decide_and_write(
@@ -370,7 +387,9 @@ class PostgresStore(Follower):
         # marked as seen, so that the next scan of the journal delivers the changes.
         is_left_to_scan = is_alone and not all(run.is_new for run in transaction.dirty_runs)
         if not is_left_to_scan:
-            self._apply_commit(batch, transaction)
+            batch.complete(transaction, self)
+            self._had_rare_keys = transaction.had_rare_keys
+            self._note_own_commit(batch, transaction)
         if unsent_payload is not None:
             self._listener.send(unsent_payload)
 
@@ -384,10 +403,8 @@ class PostgresStore(Follower):
         """
         if transaction.has_rows():
             transaction.write()
-        payload, statement = (
-            transaction.notify_payload(self.owned.worker_key),
-            transaction.last_statement(is_synced=self._is_synced),
-        )
+        payload = transaction.notify_payload(self.owned.worker_key)
+        statement = transaction.last_statement(is_synced=self._is_synced)
         if (sending := self._sending) is not None:
             sending.set()
         result: StatementResult | None
@@ -399,6 +416,7 @@ class PostgresStore(Follower):
             result, is_notified = connection.commit(statement)
         else:
             result, is_notified = self._commit_and_notify(connection, statement, payload)
+        # The statement returns no row if its guard has kept it from writing.
         if result is not None and not result.rows:
             raise WrongAssumptionError()
         return None if is_notified else payload
@@ -410,7 +428,8 @@ class PostgresStore(Follower):
 
         Returns the result of `statement`, and whether the notification was sent.
         """
-        queued_payload, is_notified = self._listener.take_unsent(), False
+        queued_payload = self._listener.take_unsent()
+        is_notified = False
         try:
             if queued_payload is not None:
                 payload.merge(queued_payload)
@@ -420,21 +439,6 @@ class PostgresStore(Follower):
             if queued_payload is not None and not is_notified:
                 self._listener.send(queued_payload)
         return result, is_notified
-
-    def _apply_commit(self, batch: CommitBatch, transaction: PostgresTransaction) -> None:
-        """Copy the changes of a committed transaction into `batch`, and update what this store knows about runs."""
-        batch.complete(transaction, self)
-        self._had_rare_keys = transaction.had_rare_keys
-        for key, (state, events) in batch.changes.items():
-            if events:
-                self._newest_written = key, events[-1].number, events[-1].at
-            if events or key in batch.external_changes:
-                self._mark_seen(state)
-        if transaction.claimed and (last_ready_run := transaction.last_ready_run) is not None:
-            self._new_run_predictor.learn(last_ready_run)
-        if transaction.has_deleted:
-            # The run with the newest seen event may be among the deleted ones, and would then look lost in a failover.
-            self._newest_seen = 0, 0
 
     async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
         """Return the key and id of the run that a start joins, as the caller's connection sees the queue.
@@ -449,7 +453,7 @@ class PostgresStore(Follower):
         # The loop repeats only if another process has generated the same key.
         while True:
             now = self.clock.now()
-            decision = decide(None, start._replace(key=self._keys.next(now, 0)), now)
+            decision = decide(None, start._replace(key=self._keys.next(now, after_key=0)), now)
             state = await store_start(query, decision, self._caller_commits)
             if state is not None:
                 return state, state.key == decision.state.key
@@ -477,18 +481,14 @@ class PostgresStore(Follower):
 
     def _maintain_while_resting(self) -> None:
         """Close spare connections and keep the clock correct. The listener calls this regularly while it rests."""
-        self._has_rested = True
-        # Copy first, so that a run that another thread begins to watch after the check stays in the set.
-        newly_watched = self._newly_watched.copy()
-        if not self.change_filter.is_waiting():
-            self._newly_watched -= newly_watched
+        self._note_resting()
         for reader in self._readers:
             reader.release_if_idle()
         self._write_connections.close_spare()
         if monotonic_s() - self.heartbeat.last_sent_at > _RESTING_HEARTBEAT_INTERVAL_S:
             self.with_idle_connection(self.send_heartbeat)
             if self.with_idle_connection(self._server_is_behind):
-                self._newest_seen = 0, 0  # The server is the same, so the run was deleted and not lost in a failover.
+                self._forget_newest_seen()  # The server is the same, so the run was deleted and not lost in a failover.
 
     def with_idle_connection(self, function: Callable[[Connection], T]) -> T | None:
         """Call `function` with an idle write connection, and return its result.
@@ -509,10 +509,12 @@ class PostgresStore(Follower):
         return self._listener.is_resting
 
     def follow(self, at_least_s: float = 0.0) -> None:
+        """Keep the listener from resting for a while, and for `at_least_s` at least."""
         self._listener.stay_awake(at_least_s)
 
     def watch(self, key: int) -> None:
-        self._newly_watched.add(key)
+        """Deliver the changes to a run whose notifications were ignored because the run was not watched yet."""
+        self._note_watched(key)
         if (missed := self.missed_notification(key)) is not None:
             self._listener.deliver_locally(missed)
 

@@ -1,4 +1,4 @@
-"""The `SqliteStore` on a SQLite file: commits batches of operations, and follows the commits of other processes.
+"""The `Store` on a SQLite file: commits batches of operations, and follows the commits of other processes.
 
 There is one write connection, which one thread uses at a time under `lock`, one read connection for the event loop, and
 one for each concurrent read on a thread. Processes take turns writing: the *turn* is the write lock of `FileLocks`,
@@ -7,13 +7,16 @@ taken before SQLite's own.
 Each transaction first reads what other processes have committed, so it decides on exact state and never conflicts.
 ``PRAGMA data_version`` shows whether there is anything new, and the journal rows above the last known id show what. A
 commit that raises may still have reached the disk, so the store reads it back before it reports a failure.
+
+The class has a section for each job: opening, writing, following other processes, and readers and maintenance. A commit
+is `commit` and `_try_commit`. The writer may call `begin_at_once` first, which leaves the turn taken and the
+transaction open; `_try_commit` ends both in any case. Locks are taken in the order `lock`, turn, SQLite's lock.
 """
 
 from __future__ import annotations
 
 import contextlib
 import logging
-import os
 import threading
 from collections.abc import Callable
 from pathlib import Path
@@ -36,7 +39,6 @@ from osprotocol._sqlite.database import (
     close_quietly,
     closed_on_error,
     commit_error,
-    file_identity,
     migrate,
     open_connection,
     open_reader,
@@ -46,6 +48,7 @@ from osprotocol._sqlite.database import (
     set_durability,
     translate_errors,
 )
+from osprotocol._sqlite.file_check import FileCheck
 from osprotocol._sqlite.locks import FileLocks, hold_file
 from osprotocol._sqlite.queries import DIALECT, QUERIES
 from osprotocol._sqlite.reader import SqliteReader, load_run
@@ -82,6 +85,8 @@ _MAX_CATCH_UP_ROUNDS = 3
 """The most reads before the write lock is taken. Others keep committing meanwhile, and may be faster."""
 _BEHIND_US, _FEW_EVENTS = 1_000_000, 100
 """A client is behind if it has left more than `_FEW_EVENTS` events unread for longer than `_BEHIND_US`."""
+_UNKNOWN_VERSION = -1
+"""A ``data_version`` that SQLite never reports, so that the next check reads the commits of other processes."""
 _TOMBSTONE_KEY = 0
 """The run key of the journal event that records a deletion of runs. No real run has this key."""
 _log = logging.getLogger("osprotocol")
@@ -90,7 +95,7 @@ _log = logging.getLogger("osprotocol")
 class PendingStarts(Protocol):
     """Holds the starts that a test makes in a caller's transaction, until that transaction commits.
 
-    SQLite cannot store a run in an application's transaction, so a test client emulates it. The `SqliteStore` protocol
+    SQLite cannot store a run in an application's transaction, so a test client emulates it. The `Store` protocol
     in `_store/interface.py` describes the methods.
     """
 
@@ -115,18 +120,6 @@ class SqliteStore:
         pending_starts: set by a test client; None otherwise.
         ids: the highest row ids that this store has seen.
         readers: the readers from `open_reader`, which are closed with the store.
-        _write_connection: the write connection; None after a failure, until it is reopened.
-        _data_version: SQLite's ``data_version`` at the last read of others' commits; -1 forces the next read.
-        _last_polled_at: when others' commits were last checked for.
-        _was_interested: whether anything in this process depended on changes at that time.
-        _synchronous: the durability that the write connection is currently set to.
-        _has_read_ids: whether `ids` has been read once. The commits before that are not reported as changes.
-        _has_turn: whether this store holds the write lock.
-        _has_lost_file: whether the last check found one of the database's files deleted or replaced.
-        _undelivered: changes that were read or committed, but not yet handed to the event loop.
-        _identity_by_path: the identity of the database, its log and its shared-memory file when they were opened, by
-            path.
-        _folder_stat: the identity and modification time of their folder at the last check.
     """
 
     dialect = DIALECT
@@ -146,7 +139,7 @@ class SqliteStore:
         check_platform()
         prepare_folder(path)
         if warning := check_filesystem(path):
-            logging.getLogger("osprotocol").warning("%s", warning)
+            _log.warning("%s", warning)
         check_single_file(path)
         self.path = path
         self.clock = clock
@@ -161,29 +154,31 @@ class SqliteStore:
         self._durability = durability
         self._vfs = vfs
         self._fork_guard = ForkGuard()
-        self._write_connection: apsw.Connection | None = None
-        self._data_version = -1
-        self._last_polled_at = 0
-        self._was_interested = False
-        self._synchronous = durability
         self._closed = False
-        self._has_read_ids = False
-        self._has_turn = False
-        self._has_lost_file = False
-        self._undelivered: dict[int, Change] = {}
         self._errors = ErrorLog()
         self.readers: list[SqliteReader] = []
+
+        # The state of writing, which `lock` protects.
+        self._write_connection: apsw.Connection | None = None  # None after a failure, until it is reopened
+        self._synchronous = durability  # the durability that the write connection is currently set to
+        self._has_turn = False
+
+        # The state of following other processes, which `lock` protects too.
+        self._data_version = _UNKNOWN_VERSION  # SQLite's ``data_version`` at the last read of their commits
+        self._has_read_ids = False  # The commits before the first read of `ids` are not reported as changes.
+        self._last_polled_at = 0  # when their commits were last checked for
+        self._was_interested = False  # whether anything in this process depended on changes at that time
+        self._undelivered: dict[int, Change] = {}  # read or committed, but not yet handed to the event loop
+
         connection = self._connect()
         with translate_errors(path), closed_on_error(connection):
             self.locks = hold(path)
-            self._folder_path = os.path.dirname(self.locks.path)
             try:
                 companions = [Path(f"{self.locks.path}-{kind}") for kind in ("wal", "shm")]
                 retry_while_busy(lambda: system.protect_like(path, companions))
                 upgrade(connection, path, self.locks)
                 warn_of_restate_copy(connection, path)
-                self._identity_by_path = self._read_file_identities()
-                self._folder_stat = self._stat_folder()
+                self._files = FileCheck(path, self.locks.path)
                 self.loop_reader = SqliteReader(path, open_reader(path, vfs=vfs), self.locks, self.check_usable)
                 with closed_on_error(self.loop_reader.connection):
                     self._write_connection = connection
@@ -205,7 +200,7 @@ class SqliteStore:
         with translate_errors(self.path), closed_on_error(connection):
             migrate(connection, self.path)
         self._synchronous = self._durability
-        self._data_version = -1
+        self._data_version = _UNKNOWN_VERSION
         return connection
 
     @property
@@ -224,45 +219,8 @@ class SqliteStore:
             raise EngineClosedError()
 
     def check_file(self, *, closely: bool = True) -> None:
-        """Check that the database's files were not deleted or replaced. Commits to such a file vanish with the process.
-
-        Args:
-            closely: check the files even if their folder's modification time is unchanged. Skipping that is cheaper,
-                but can miss a change within the resolution of that timestamp.
-
-        Raises:
-            StoreError: the database, its log or its shared-memory file was deleted or replaced. This is also logged
-                once.
-        """
-        folder = self._stat_folder()
-        if folder == self._folder_stat and not closely and not self._has_lost_file:
-            return
-        self._folder_stat = folder
-        lost_paths = [
-            name for name, identity in self._read_file_identities().items() if identity != self._identity_by_path[name]
-        ]
-        if lost_paths:
-            error = StoreError(
-                lost_paths[0], "was deleted or replaced while this process had it open; restart the process"
-            )
-            if not self._has_lost_file:
-                self._has_lost_file = True
-                _log.error("%s", error)
-            raise error
-        self._has_lost_file = False
-
-    def _read_file_identities(self) -> dict[str, tuple[int, int] | None]:
-        """Return the current identity of the database, its log and its shared-memory file, by path."""
-        names = (str(self.path), f"{self.locks.path}-wal", f"{self.locks.path}-shm")
-        return {name: file_identity(name) for name in names}
-
-    def _stat_folder(self) -> tuple[int, int, int] | None:
-        """Return the device, inode and modification time of the database's folder; None if they cannot be read."""
-        try:
-            stat = os.stat(self._folder_path)
-        except OSError:
-            return None
-        return stat.st_dev, stat.st_ino, stat.st_mtime_ns
+        """Check that the database's files were not deleted or replaced. See `FileCheck.check`."""
+        self._files.check(closely=closely)
 
     def set_close_timeout(self, seconds: float) -> None:
         """Do nothing, because every wait for the file is already short."""
@@ -321,6 +279,7 @@ class SqliteStore:
         """Run the batch in one transaction, and record the outcome in `batch`. Return the error, or None on success."""
         operations = batch.operations
         transaction: SqliteTransaction | None = None
+        # The journal position up to which changes have been collected. Both reads below advance it.
         last_delivered_id = self.ids.journal
         try:
             connection = self._checked_connection()
@@ -352,28 +311,6 @@ class SqliteStore:
         batch.complete(transaction, self)
         return None
 
-    async def join_within(self, connection: object, start: Start, quota: Quota) -> tuple[int, str] | None:
-        """Return the run that a start in a caller's transaction joins. Only a test client has such starts."""
-        return await self._require_pending_starts().join_within(connection, start, quota)
-
-    async def add_starters_within(self, connection: object, key: int, names: tuple[str, ...]) -> None:
-        """Add starters to a run that waits for a caller's commit."""
-        await self._require_pending_starts().add_starters_within(connection, key, names)
-
-    async def start_within(self, connection: object, start: Start) -> tuple[RunState, bool]:
-        """Hold a start until the caller commits, because the caller's transaction cannot write to this file.
-
-        Raises:
-            InvalidOptionError: this is not the store of a test client.
-        """
-        return await self._require_pending_starts().start_within(connection, start)
-
-    def _require_pending_starts(self) -> PendingStarts:
-        if self.pending_starts is None:
-            advice = "only works with runs in PostgreSQL, not in an SQLite file"
-            raise InvalidOptionError("RunOptions.connection", advice)
-        return self.pending_starts
-
     def begin_at_once(self, operations: list[Operation]) -> bool:
         """Begin the transaction of the next `commit`, waiting only briefly. The caller holds `lock`.
 
@@ -400,7 +337,7 @@ class SqliteStore:
         """Take the write lock and begin a transaction, unless `begin_at_once` has already done so."""
         if not connection.in_transaction:
             self._take_turn(BUSY_TIMEOUT_MS)
-            self._set_synchronous(connection, any(operation.force_sync for operation in operations))
+            self._set_synchronous(connection, force_sync=any(operation.force_sync for operation in operations))
             connection.execute("BEGIN IMMEDIATE")
 
     def _take_turn(self, timeout_ms: int) -> None:
@@ -420,12 +357,12 @@ class SqliteStore:
         if self._write_connection is not None and self._write_connection.in_transaction:
             return self._write_connection  # the checks were made when the transaction began
         self.check_usable()
-        self.check_file(closely=False)
+        self._files.check(closely=False)
         if self._write_connection is None:
             self._write_connection = self._reconnect()
         return self._write_connection
 
-    def _set_synchronous(self, connection: apsw.Connection, force_sync: bool) -> None:
+    def _set_synchronous(self, connection: apsw.Connection, *, force_sync: bool) -> None:
         """Set the durability of the next transaction. `force_sync` turns ``normal`` into ``full``."""
         wanted = "full" if force_sync and self._durability == "normal" else self._durability
         if wanted != self._synchronous:
@@ -440,13 +377,14 @@ class SqliteStore:
         """
         # Keep the connection if a file was deleted or replaced. It may be the last one that has the log open, and it
         # copies the log into the database when it is closed.
-        if self._write_connection is not None and self._has_lost_file and not self._write_connection.in_transaction:
-            return False
-        if self._write_connection is not None:
+        connection = self._write_connection
+        if connection is not None:
+            if self._files.has_lost_file and not connection.in_transaction:
+                return False
             with contextlib.suppress(apsw.Error):  # the connection is closed in any case
-                if self._write_connection.in_transaction:
-                    self._write_connection.execute("ROLLBACK")
-            close_quietly(self._write_connection)
+                if connection.in_transaction:
+                    connection.execute("ROLLBACK")
+            close_quietly(connection)
             self._write_connection = None
         if transaction is None:
             return False
@@ -455,6 +393,8 @@ class SqliteStore:
             return transaction.is_stored_in(self._write_connection)
         except (apsw.Error, OSProtocolError):
             return False
+
+    # ------------------------------------------------ following other processes
 
     def _collect_changes(self, connection: apsw.Connection) -> dict[int, Change]:
         """Read others' new commits, and return all changes that the event loop has not yet received, by run key."""
@@ -504,6 +444,7 @@ class SqliteStore:
         if backlog <= _FEW_EVENTS:
             return True
         oldest_unread_at: int = connection.execute(QUERIES["first_instant_since"], (since,)).get
+        # The backlog counts as unread since its oldest event or since the last poll, whichever is later.
         unread_us = self.clock.now() - max(oldest_unread_at, self._last_polled_at)
         return self._was_interested and unread_us <= _BEHIND_US
 
@@ -519,6 +460,7 @@ class SqliteStore:
         def keys(query: str, *arguments: str) -> set[Any]:
             return {key for (key,) in connection.execute(QUERIES[query], (since, *arguments))}
 
+        # This is None in a worker, to which any run may matter.
         watched = self.change_filter.watched_runs()
         if watched is None or backlog <= len(watched.keys) + len(watched.ids):
             changed = keys("runs_since")
@@ -562,25 +504,6 @@ class SqliteStore:
             self.owned.refresh(key, state)
         return changes
 
-    def backup(self, target: Path, now: int) -> None:
-        """Copy the database into a new file, as of one commit, while other processes continue to use it."""
-        backup(self.path, target, now, self.locks.reading)
-
-    def shrink(self) -> bool:
-        """Release some free pages to the file system. Return whether more are left."""
-        with self.lock, translate_errors(self.path):
-            connection = self._checked_connection()
-            try:
-                self._take_turn(BUSY_TIMEOUT_MS)
-                return release_free_pages(connection, self.path, self._has_workers)
-            finally:
-                self._end_turn()
-
-    def _has_workers(self) -> bool:
-        """Return whether any worker of this database is alive, in this process or another."""
-        workers: list[Any] = self._checked_connection().execute(QUERIES["living_workers"]).fetchall()
-        return any(self.locks.is_alive(key) for key, *_ in workers)
-
     def follow(self, at_least_s: float = 0.0) -> None:
         """Do nothing: `poll` reads the file."""
 
@@ -610,7 +533,7 @@ class SqliteStore:
         finally:
             self.lock.release()
 
-    # ------------------------------------------------------------------ reading
+    # -------------------------------------------------- readers and maintenance
 
     def open_reader(self, is_abandoned: Callable[[], bool]) -> SqliteReader:
         """Open another reader, for any thread. It is closed with the store.
@@ -622,3 +545,46 @@ class SqliteStore:
         reader.connection.set_progress_handler(is_abandoned, _PROGRESS_INTERVAL)
         self.readers.append(reader)
         return reader
+
+    def backup(self, target: Path, now: int) -> None:
+        """Copy the database into a new file, as of one commit, while other processes continue to use it."""
+        backup(self.path, target, now, self.locks.reading)
+
+    def shrink(self) -> bool:
+        """Release some free pages to the file system. Return whether more are left."""
+        with self.lock, translate_errors(self.path):
+            connection = self._checked_connection()
+            try:
+                self._take_turn(BUSY_TIMEOUT_MS)
+                return release_free_pages(connection, self.path, self._has_workers)
+            finally:
+                self._end_turn()
+
+    def _has_workers(self) -> bool:
+        """Return whether any worker of this database is alive, in this process or another."""
+        workers: list[Any] = self._checked_connection().execute(QUERIES["living_workers"]).fetchall()
+        return any(self.locks.is_alive(key) for key, *_ in workers)
+
+    # ------------------------------------------ starts in a caller's transaction
+
+    async def join_within(self, connection: object, start: Start, quota: Quota) -> tuple[int, str] | None:
+        """Return the run that a start in a caller's transaction joins. Only a test client has such starts."""
+        return await self._require_pending_starts().join_within(connection, start, quota)
+
+    async def add_starters_within(self, connection: object, key: int, names: tuple[str, ...]) -> None:
+        """Add starters to a run that waits for a caller's commit."""
+        await self._require_pending_starts().add_starters_within(connection, key, names)
+
+    async def start_within(self, connection: object, start: Start) -> tuple[RunState, bool]:
+        """Hold a start until the caller commits, because the caller's transaction cannot write to this file.
+
+        Raises:
+            InvalidOptionError: this is not the store of a test client.
+        """
+        return await self._require_pending_starts().start_within(connection, start)
+
+    def _require_pending_starts(self) -> PendingStarts:
+        if self.pending_starts is None:
+            advice = "only works with runs in PostgreSQL, not in an SQLite file"
+            raise InvalidOptionError("RunOptions.connection", advice)
+        return self.pending_starts

@@ -21,8 +21,8 @@ BUGS = (
         "a bulk cancel reaches children first",
         "their parents run the failure path and complete",
         "_engine/bulk.py",
-        "members = [member._replace(selected_ancestor_ids=selected_lineage(member.run.parent_id)) "
-        "for member in members]",
+        "targets = [target._replace(selected_ancestor_ids=selected_lineage(target.run.parent_id)) "
+        "for target in targets]",
         "pass",
         _CROSSINGS,
         r"reached a child before its parent",

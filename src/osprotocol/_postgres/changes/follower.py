@@ -5,6 +5,10 @@ it periodically for a scan, which searches the end of the journal for changes wh
 watched runs are read: those that the worker owns, and those that the engine's `ChangeFilter` selects, such as runs with
 a handle. Their changes are queued for the event loop. To deliver each event once and in order, the follower remembers
 the last event that this process has seen of each run.
+
+The listener (`listener.py`) *rests* while nothing in the process works or waits, and misses notifications meanwhile. A
+`Horizon` (`_postgres/reads/watermark.py`) is a position in the journal that allows for transactions which are still
+open. A *blocking caller* is a thread that waits for a run without the event loop (`_blocking/direct.py`).
 """
 
 from __future__ import annotations
@@ -28,7 +32,7 @@ from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.reads.reader import with_requests
 from osprotocol._postgres.reads.watermark import Horizon, Watermark
 from osprotocol._store.counters import StoreCounters
-from osprotocol._store.interface import ChangeFilter
+from osprotocol._store.interface import ChangeFilter, CommitBatch
 from osprotocol._store.owned_runs import OwnedRuns
 from osprotocol._store.reader import Need
 from osprotocol._store.rows import event_of_row
@@ -40,6 +44,8 @@ _MAX_SEEN_RUNS: Final = 100_000
 """For how many runs the last seen event is remembered. Beyond that, the least recently changed are forgotten."""
 _MAX_ANNOUNCED_RUNS: Final = 10_000
 """For how many runs the last announced event is remembered."""
+_NO_EVENT: Final = (0, 0)
+"""The value of `Follower._newest_seen` while no event is known to exist."""
 
 
 class _AnnouncedWork(NamedTuple):
@@ -82,6 +88,28 @@ class Follower(ABC):
     Its methods run on the listener's thread, unless they say otherwise. The `Store` protocol describes `owned`,
     `work_hints`, `worker_status_check`, `counters` and `change_filter`.
 
+    The only subclass, `PostgresStore`, assigns none of the private attributes. It calls `_skip_journal` when it opens,
+    `_read_gaps` before a commit, `_note_own_commit` after it, and `_note_resting` during a rest. Several threads share
+    the attributes:
+
+    ========================= ======================================== ==================================
+    Attribute                 Changed by                               Also read by
+    ========================= ======================================== ==================================
+    `_seen_event_by_run`      listener, commits, `_on_new_server`      any thread
+    `_newest_seen`            listener, commits, `_on_new_server`      a thread that opens a connection
+    `_newest_written`         commits                                  `_on_new_server`
+    `_new_run_predictor`      commits                                  listener
+    `_announced_event_by_run` listener                                 any thread
+    `_newly_watched`          any thread adds, the listener removes
+    `_scan_horizon`           listener                                 commits
+    `_has_rested`             listener
+    `_counted_new_runs`       listener
+    ========================= ======================================== ==================================
+
+    `lock` orders the listener's changes and the commits of the writer, so that no event is delivered twice. It does not
+    protect the containers: `commit_alone`, `_on_new_server` and all readers go without it. So copy a shared dict or set
+    before iterating over it, expect a key to vanish, and replace a tuple as a whole.
+
     Attributes:
         lock: held during a commit, and while the changes of other processes are queued.
         signal_by_run: by run key, the wakeup of a blocking caller that waits for the run. It is set whenever the run
@@ -99,8 +127,8 @@ class Follower(ABC):
         self.change_filter = ChangeFilter()
         self.signal_by_run: dict[int, weakref.ref[CallerWakeup]] = {}
         self._new_run_predictor = NewRunPredictor()
-        # Runs whose earlier notifications may have been ignored, because they were not watched then. The store's
-        # `watch` adds them, and the next scan reads and removes them.
+        # Runs whose earlier notifications may have been ignored, because they were not watched then.
+        # `_note_watched` adds them, and the next scan reads and removes them.
         self._newly_watched: set[int] = set()
         self._replication = Replication()
         self.watermark = Watermark()
@@ -111,7 +139,7 @@ class Follower(ABC):
         self._announced_event_by_run: dict[int, int] = {}
         # These two reveal whether a failover has lost commits. They are plain tuples, because every commit replaces
         # them.
-        self._newest_seen = 0, 0  # (run key, event number), or zeros if unknown or possibly deleted
+        self._newest_seen: tuple[int, int] = _NO_EVENT  # (run key, event number)
         self._newest_written = 0, 0, 0  # (run key, event number, instant) of the last event this process wrote
         # Where the last scan of the journal ended.
         self._scan_horizon = self.watermark.horizon
@@ -133,16 +161,18 @@ class Follower(ABC):
             is_polling: whether this process receives no notifications at all, so that scans must also count new runs.
         """
         failovers_before = self.counters.failovers
-        scan_horizon, first_event_by_run = (
-            self._scan_journal(connection) if payload is None else (self._scan_horizon, payload.first_event_by_run)
-        )
+        if payload is None:
+            scan_horizon, first_event_by_run = self._scan_journal(connection)
+        else:
+            scan_horizon, first_event_by_run = self._scan_horizon, payload.first_event_by_run
         has_deleted = payload is not None and payload.has_deleted
         if has_deleted:
-            self._newest_seen = 0, 0  # That run may be among the deleted ones.
+            self._newest_seen = _NO_EVENT  # That run may be among the deleted ones.
         self._wake_blocking_callers(first_event_by_run)
         # This comes before the check of what is watched. A run that is watched too late for that check is then caught
         # by `missed_notification`.
         self._note_announced(first_event_by_run)
+        # Nothing in this process depends on changes, so they are only counted.
         if not self.change_filter.is_interested():
             self._scan_horizon = scan_horizon
             if has_deleted:
@@ -185,7 +215,9 @@ class Follower(ABC):
             return False
         if payload.has_worker_changes or payload.has_deleted or payload.due_at is not None:
             return False
-        return not (payload.ready_count and connection.rows("any_ready"))
+        if not payload.ready_count:
+            return True
+        return not connection.rows("any_ready")
 
     def _note_announced(self, first_event_by_run: dict[int, int]) -> None:
         """Remember the announced events for `missed_notification`, and drop the older half if there are too many."""
@@ -194,6 +226,10 @@ class Follower(ABC):
         if len(announced) > _MAX_ANNOUNCED_RUNS:
             self._announced_event_by_run = dict(list(announced.items())[-_MAX_ANNOUNCED_RUNS // 2 :])
 
+    def _note_watched(self, key: int) -> None:
+        """Make the next scan read a run that is watched from now on. Any thread may call this."""
+        self._newly_watched.add(key)
+
     def missed_notification(self, key: int) -> NotifyPayload | None:
         """Return a notification for the unseen events that were announced before a run was watched; None if none were.
 
@@ -201,8 +237,17 @@ class Follower(ABC):
         may call this.
         """
         announced = self._announced_event_by_run.get(key, 0)
+        # A run of which nothing was seen does not count as behind.
         is_behind = self._seen_event_by_run.get(key, announced) < announced
         return NotifyPayload({key: announced}) if is_behind else None
+
+    def _note_resting(self) -> None:
+        """Record that notifications are being missed, and drop the newly watched runs if nothing waits for them."""
+        self._has_rested = True
+        # Copy first, so that a run that another thread begins to watch after the check stays in the set.
+        newly_watched = self._newly_watched.copy()
+        if not self.change_filter.is_waiting():
+            self._newly_watched -= newly_watched
 
     def _is_waiting_client(self) -> bool:
         """Return whether this process has no worker, and something in it waits for changes."""
@@ -235,10 +280,8 @@ class Follower(ABC):
 
         Consecutive scans may overlap, and a worker has already counted the runs that its own process started.
         """
-        counted_before, self._counted_new_runs = (
-            self._counted_new_runs,
-            {run for run, first_event in first_event_by_run.items() if first_event == 1},
-        )
+        counted_before = self._counted_new_runs
+        self._counted_new_runs = {run for run, first_event in first_event_by_run.items() if first_event == 1}
         return sum(run not in self._seen_event_by_run for run in self._counted_new_runs - counted_before)
 
     def _filter_watched(self, runs: set[int], *, may_have_callbacks: bool) -> set[int]:
@@ -266,12 +309,8 @@ class Follower(ABC):
         needs.append(("events_beyond", (keys, bigint_array([*last_seen_by_run.values()]))))
         # The code of an owned run would next read the answers to its closed requests, so they are added to its state.
         if owned_keys := [key for key in last_seen_by_run if key in self.owned]:
-            needs.append(
-                (
-                    "requests_closed_beyond",
-                    (bigint_array(owned_keys), bigint_array([last_seen_by_run[key] for key in owned_keys])),
-                )
-            )
+            last_seen = [last_seen_by_run[key] for key in owned_keys]
+            needs.append(("requests_closed_beyond", (bigint_array(owned_keys), bigint_array(last_seen))))
         runs, requests, events, *closed_requests = connection.rows_of_all(needs)
         states = with_requests(connection, runs, requests)
         for closing_event, *columns in chain(*closed_requests):
@@ -293,11 +332,13 @@ class Follower(ABC):
         # and its blocking callers read their runs themselves.
         if self._has_rested and self.owned.worker_key is None:
             self._skip_journal(connection)
-            for signal in filter(None, (reference() for reference in self.signal_by_run.copy().values())):
-                signal.set()
+            for reference in self.signal_by_run.copy().values():
+                if (signal := reference()) is not None:
+                    signal.set()
         else:
             self.watermark.advance(connection)
         horizon = self.watermark.horizon.with_min_floor(self._scan_horizon.settled_id)
+        # Each row has the key of a run, and the numbers of its first and last event in the scanned part.
         rows = connection.rows("runs_changed_after", (self._scan_horizon.unchanged_until(horizon),))
         newly_watched = self._newly_watched.copy()  # Their notifications may have come before they were watched.
         if watched := self._filter_watched(newly_watched, may_have_callbacks=False):
@@ -339,6 +380,19 @@ class Follower(ABC):
             self._replication.wait_until_durable(connection)
         return event_of_row(rows[0]) if rows else None
 
+    def _note_own_commit(self, batch: CommitBatch, transaction: PostgresTransaction) -> None:
+        """Mark the events that a completed batch delivers as seen. Runs on the committing thread."""
+        for key, (state, events) in batch.changes.items():
+            if events:
+                self._newest_written = key, events[-1].number, events[-1].at
+            if events or key in batch.external_changes:
+                self._mark_seen(state)
+        if transaction.claimed and (last_ready_run := transaction.last_ready_run) is not None:
+            self._new_run_predictor.learn(last_ready_run)
+        if transaction.has_deleted:
+            # The run with the newest seen event may be among the deleted ones, and would then look lost in a failover.
+            self._newest_seen = _NO_EVENT
+
     def _mark_seen(self, state: RunState) -> None:
         """Record that this process has seen a run up to its current event. Commits call this too."""
         # Removing the entry first moves it to the end of the dict, so that the oldest entries are evicted first.
@@ -358,21 +412,15 @@ class Follower(ABC):
         """
         # A change without events, such as a repeated vote, also counts, because it may have read a newer state.
         first_event_by_run = {run.state.key: run.state.event - len(run.events) + 1 for run in transaction.dirty_runs}
+        # These runs have a gap: their last seen event is not the one right before the first new event.
         last_seen_by_run = {
             key: self._seen_event_by_run[key]
             for key, first_event in first_event_by_run.items()
             if self._seen_event_by_run.get(key, first_event) < first_event - 1
         }
-        watched_with_gaps = (
-            self._filter_watched(set(last_seen_by_run), may_have_callbacks=True) if last_seen_by_run else set[int]()
-        )
-        rows = (
-            connection.rows(
-                "events_beyond", (list(watched_with_gaps), [last_seen_by_run[key] for key in watched_with_gaps])
-            )
-            if watched_with_gaps
-            else []
-        )
+        rows: list[tuple[Any, ...]] = []
+        if last_seen_by_run and (watched := self._filter_watched(set(last_seen_by_run), may_have_callbacks=True)):
+            rows = connection.rows("events_beyond", (list(watched), [last_seen_by_run[key] for key in watched]))
         if unseen := self._unseen_with_callbacks(transaction):
             rows = [*rows, *connection.rows("events_since_scan", (bigint_array(unseen), self._scan_horizon.settled_id))]
         return {
@@ -386,13 +434,15 @@ class Follower(ABC):
 
         A worker can claim a run before the notification of its earlier events arrives, and callbacks need those events.
         """
+        if self.owned.worker_key is None:
+            return []
         # These are the names of the workflows and queues that may have callbacks here. None means all.
-        lanes = () if self.owned.worker_key is None else self.change_filter.workflows(with_callbacks=True)
-        if lanes == () or transaction.predicted_key is not None:
+        names = self.change_filter.workflows(with_callbacks=True)
+        if names == () or transaction.predicted_key is not None:
             return []
         stored = (run.state for run in transaction.dirty_runs if not run.is_new)
         unseen = (state for state in stored if state.key not in self._seen_event_by_run)
-        return [state.key for state in unseen if lanes is None or (state.queue or state.workflow) in lanes]
+        return [state.key for state in unseen if names is None or (state.queue or state.workflow) in names]
 
     def _server_is_behind(self, connection: Connection) -> bool:
         """Return whether a server lacks the newest event that this process has seen. Any thread may call this.
@@ -402,6 +452,10 @@ class Follower(ABC):
         """
         run, event = self._newest_seen
         return event > 0 and dict(connection.rows("latest_events", ([run],))).get(run, 0) < event
+
+    def _forget_newest_seen(self) -> None:
+        """Keep `_server_is_behind` from looking for the newest seen event, because its run was deleted."""
+        self._newest_seen = _NO_EVENT
 
     def _on_new_server(self, connection: Connection) -> None:
         """Forget the events that a failover or restart has lost, because their runs will use the same numbers again.
@@ -417,7 +471,7 @@ class Follower(ABC):
             if last < seen_event_by_run[run]
         }
         self._seen_event_by_run.update(last_event_by_lossy_run)
-        self._newest_seen = 0, 0
+        self._newest_seen = _NO_EVENT
         self.owned.clear()
         self.worker_status_check.request()
         # If our last event was lost, another process may have reused its number already. Only the instant shows that.

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from enum import Enum, auto
 from functools import cache
 from typing import Any, Final, NamedTuple
 
@@ -23,45 +24,66 @@ LOAD_RUN: Final = "load_run"
 
 Event numbers reveal a conflict only if everything that was read about a run is at least as new as its state.
 """
-# These stand in place of an argument's index: a write makes all reads of a query stale, or none.
-_ALL, _NONE = -1, -2
+
+
+class _Stale(Enum):
+    """Which of the cached reads of a query a write makes stale, if that does not depend on their arguments."""
+
+    ALL = auto()
+    NONE = auto()
+
+
+class _SameArgument(NamedTuple):
+    """The rule that a write makes only those reads stale that have a certain one of its arguments among their own."""
+
+    position: int  # among the arguments of the write, from 0
+
+
+_Rule = _Stale | _SameArgument
+# These are module constants, because looking up a member of an enum is slow.
+_ALL, _NONE = _Stale.ALL, _Stale.NONE
 _TOPIC_QUERIES = ("sent_message", "next_message", "count_unread", "oldest_message", "runs_of_key", "taken_at")
 """Queries that read messages, and whose results do not change when a message gets its answer."""
-_INVALIDATION_RULES: Final[dict[str, dict[str, int]]] = {
+_INVALIDATION_RULES: Final[dict[str, dict[str, _Rule]]] = {
     # The last two reads are only hints, for which a result from before this transaction's messages is good enough.
     "add_message": {
-        "sent_message": 2,
-        "sent_call": 2,
-        "next_message": 3,
+        "sent_message": _SameArgument(2),
+        "sent_call": _SameArgument(2),
+        "next_message": _SameArgument(3),
         "taken_at": _NONE,
         "oldest_message": _NONE,
         "runs_of_key": _NONE,
     },
-    "answer_message": {"sent_call": 1, **dict.fromkeys(_TOPIC_QUERIES, _NONE)},
+    "answer_message": {"sent_call": _SameArgument(1), **dict.fromkeys(_TOPIC_QUERIES, _NONE)},
     **dict.fromkeys(
         ("take_message", "return_messages", "settle_messages"),
-        dict.fromkeys(("next_message", "count_unread", "taken_by", "taken_at", "find_taken"), 0),
+        dict.fromkeys(("next_message", "count_unread", "taken_by", "taken_at", "find_taken"), _SameArgument(0)),
     ),
-    "leave_requests": {"open_requests": 0, "request_at": 0, "vetoes_of_run": 0, "requests_of_run": 0},
+    "leave_requests": {
+        "open_requests": _SameArgument(0),
+        "request_at": _SameArgument(0),
+        "vetoes_of_run": _SameArgument(0),
+        "requests_of_run": _SameArgument(0),
+    },
     # A later segment has a higher number than any that this transaction stores before it.
     **{
-        name: {"kept_sizes": 0, "kept_parts_after": 0, "has_kept_parts": _NONE}
+        name: {"kept_sizes": _SameArgument(0), "kept_parts_after": _SameArgument(0), "has_kept_parts": _NONE}
         for name in ("keep_parts", "drop_kept_parts")
     },
     **{
-        name: {"deleted_ticks_between": 0, "deleted_ticks_before": 0}
+        name: {"deleted_ticks_between": _SameArgument(0), "deleted_ticks_before": _SameArgument(0)}
         for name in ("add_deleted_tick", "extend_deleted_ticks")
     },
-    "add_value": {"find_value": 0},
-    "delete_use": {"uses_of": 0},
-    "put_joined_key": {"load_run_by_key": 1, "find_joined_key": 1},
-    **{name: {"find_schedule": 0} for name in ("put_schedule", "delete_schedule")},
+    "add_value": {"find_value": _SameArgument(0)},
+    "delete_use": {"uses_of": _SameArgument(0)},
+    "put_joined_key": {"load_run_by_key": _SameArgument(1), "find_joined_key": _SameArgument(1)},
+    **{name: {"find_schedule": _SameArgument(0)} for name in ("put_schedule", "delete_schedule")},
 }
 """Exceptions to the rule that a write makes every read of its tables stale, by write query and then by read query.
 
-`_NONE` means that the write never affects the read. An index means that it does so only if the write's argument at that
-index is among the read's arguments. For example, ``"add_value": {"find_value": 0}`` says that storing a value
-invalidates only the lookup of the same digest.
+`_NONE` means that the write never affects the read. ``"add_value": {"find_value": _SameArgument(0)}`` says that storing
+a value invalidates only the lookup of the same digest, which is the write's first argument. A new query is safe without
+an entry. When the arguments of a write query change, its positions here must change too.
 """
 DEPENDENT_TABLES: Final = {"runs": {"ended_runs", "labels", "kept_parts", "logs"}, "requests": {"inboxes"}}
 """For each table, the other tables that triggers and foreign keys change along with it."""
@@ -77,20 +99,27 @@ def only_reads(query: str) -> bool:
 
 
 @cache
-def _overlap(write_query: str, read_query: str) -> int:
-    """Return which reads of a query a write makes stale: `_ALL`, `_NONE`, or an index as in `_INVALIDATION_RULES`."""
+def _rule_for(write_query: str, read_query: str) -> _Rule:
+    """Return which reads of a query a write makes stale. `write_query` is the name of a query, or SQL."""
     if write_query == LOAD_RUN:
-        return 0
+        return _SameArgument(0)
     tables = {
         affected_table
         for table in _WRITTEN_TABLE.findall(QUERIES.get(write_query, write_query))
         for affected_table in (table, *DEPENDENT_TABLES.get(table, ()))
     }
-    return (
-        _NONE
-        if tables.isdisjoint(_READ_TABLE.findall(QUERIES[read_query]))
-        else _INVALIDATION_RULES.get(write_query, {}).get(read_query, _ALL)
-    )
+    if tables.isdisjoint(_READ_TABLE.findall(QUERIES[read_query])):
+        return _NONE
+    return _INVALIDATION_RULES.get(write_query, {}).get(read_query, _ALL)
+
+
+@cache
+def _compared_positions(write_query: str) -> set[int]:
+    """Return the positions of those arguments of a write that any of its rules compares."""
+    if write_query == LOAD_RUN:
+        return {0}
+    rules = _INVALIDATION_RULES.get(write_query, {}).values()
+    return {rule.position for rule in rules if isinstance(rule, _SameArgument)}
 
 
 class WriteLog:
@@ -102,25 +131,30 @@ class WriteLog:
 
     def __init__(self) -> None:
         self.count = 0
+        # These hold the number of the last write, by query, and by query, position and value of an argument.
         self._last_by_query: dict[str, int] = {}
-        self._last_by_argument: dict[tuple[str, int, object], int] = {}  # by query, argument index and value
+        self._last_by_argument: dict[tuple[str, int, object], int] = {}
 
     def add(self, query: str, rows: Sequence[Sequence[object]]) -> None:
         """Record that a write query was executed once for each row of arguments."""
-        self.count = self._last_by_query[query] = self.count + 1
-        for index in {0} if query == LOAD_RUN else {*_INVALIDATION_RULES.get(query, {}).values()} - {_NONE}:
-            self._last_by_argument |= {(query, index, row[index]): self.count for row in rows}
+        self.count += 1
+        self._last_by_query[query] = self.count
+        for position in _compared_positions(query):
+            self._last_by_argument |= {(query, position, row[position]): self.count for row in rows}
 
     def affects(self, need: Need, since: int = 0) -> bool:
         """Return whether a write with a number above `since` may have changed the result of a read."""
         read_query, arguments = need
         for write_query, last_write in self._last_by_query.items():
-            if last_write <= since or (overlap := _overlap(write_query, read_query)) == _NONE:
+            if last_write <= since:
                 continue
-            if overlap == _ALL or any(
-                self._last_by_argument.get((write_query, overlap, argument), 0) > since for argument in arguments
-            ):
+            rule = _rule_for(write_query, read_query)
+            if rule is _ALL:
                 return True
+            if isinstance(rule, _SameArgument):
+                for argument in arguments:
+                    if self._last_by_argument.get((write_query, rule.position, argument), 0) > since:
+                        return True
         return False
 
 
@@ -152,8 +186,10 @@ class ReadCache:
 
     def get(self, need: Need) -> list[tuple[Any, ...]] | None:
         """Return the cached rows of a read; None if they are not cached or are stale."""
-        answer = self._cached_by_need.get(need)
-        return None if answer is None or self._writes.affects(need, answer.writes_before) else list(answer.rows)
+        cached = self._cached_by_need.get(need)
+        if cached is None or self._writes.affects(need, since=cached.writes_before):
+            return None
+        return list(cached.rows)
 
     def rows(self, need: Need) -> list[tuple[Any, ...]]:
         """Return the rows of any query, from the cache or else from the server, along with the `expected` reads."""
@@ -164,7 +200,7 @@ class ReadCache:
         should_cache = query == LOAD_RUN or need in self._cached_by_need or need in self.expected
         if should_cache or self.expected:
             rows = list(self.fetch([need])[need])
-            if not should_cache:
+            if not should_cache:  # The read went through `fetch` only to take the expected ones along.
                 self._cached_by_need.pop(need, None)
         else:
             rows = self._connection.rows(query, arguments)
@@ -177,7 +213,8 @@ class ReadCache:
 
         Reads that were cached already are not in the result. Loading a run also fetches its open requests.
         """
-        wanted, self.expected = dict.fromkeys([*self.expected, *needs]), []
+        wanted = dict.fromkeys([*self.expected, *needs])  # an ordered set
+        self.expected = []
         loads = [arguments for query, arguments in wanted if query == LOAD_RUN and self.get((query, arguments)) is None]
         # This comes first, so that the reads which the loads make stale are fetched again in the same round trip.
         self.record_write(LOAD_RUN, loads)
@@ -196,6 +233,7 @@ class ReadCache:
     def record_write(self, query: str, rows: Sequence[Sequence[object]]) -> None:
         """Record a write with its rows of arguments, which invalidates the cached reads that it affects."""
         self.has_writes |= query != LOAD_RUN
+        # A write can only make earlier reads stale, so it need not be logged while nothing is cached.
         if self._cached_by_need and rows:
             self._writes.add(query, rows)
 

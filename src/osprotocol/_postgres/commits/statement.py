@@ -4,11 +4,15 @@ The statement is a ``WITH`` query with one common table expression (CTE) for eac
 events, requests, logs and replies. ``sql/commit.sql`` has the template of each. The values are sent in binary form, as
 one array for each column, or as plain values if a CTE has only one row. Columns of runs that are rarely used are left
 out when no run in the commit needs them.
+
+A new column of runs needs no change here: it is always sent unless it is added to one of the lists below. The lists
+only affect speed, because the values are compared before a column is left out.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import itertools
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from operator import attrgetter
 from typing import Any, NamedTuple, get_args, get_type_hints
@@ -67,7 +71,8 @@ _USUALLY_ZERO = (
     *("depth", "head_start", "judged", "wake", "active_us", "open_requests"),
 )
 """Columns that are 0 in most new runs."""
-_rare_of, _unsent_of = column_getter(_RARELY_CHANGED), column_getter(_USUALLY_NULL + _USUALLY_ZERO)
+_rare_of = column_getter(_RARELY_CHANGED)
+_unsent_of = column_getter(_USUALLY_NULL + _USUALLY_ZERO)
 _DEFAULT_VALUES = _unsent_of(RunState())
 """The values of the `_USUALLY_NULL` and `_USUALLY_ZERO` columns in a new run that needs none of them sent."""
 
@@ -87,8 +92,9 @@ class _Cte:
     """
 
     def __init__(self, name: str, columns: Sequence[str], *row_types: type, zeros: Sequence[str] = ()) -> None:
-        hints = {name: hint for row_type in row_types for name, hint in get_type_hints(row_type).items()}
+        hints = {field: hint for row_type in row_types for field, hint in get_type_hints(row_type).items()}
         self.name, self.columns = name, tuple(columns)
+        # A column is a number if its type is `int` or `bool`, alone or in a union such as ``int | None``.
         self.are_numbers = [bool({int, bool} & {hints[column], *get_args(hints[column])}) for column in columns]
         self.zeros = zeros
         self.row_of = column_getter(self.columns)
@@ -133,7 +139,7 @@ class CommitStatement:
                 new_states.append(run.state)
             elif not run.events and run.before == run.state.replace(updated_at=run.before and run.before.updated_at):
                 # Nothing has changed. Without an event to conflict on, writing the row could undo what another process
-                # commits in the meantime.
+                # commits in the meantime. (`run.before` is the state before the transaction, or None.)
                 continue
             elif not run.has_changed_row:
                 self._journal_only_keys.append(run.state.key)
@@ -149,25 +155,24 @@ class CommitStatement:
             changed_states.sort(key=attrgetter("key"))
             self._add_runs(_UPDATE_RUNS_SHORT if can_omit_rare else _UPDATE_RUNS, changed_states)
         if new_states:
-            self._add_runs(
-                _INSERT_RUNS_SHORT if set(map(_unsent_of, new_states)) <= {_DEFAULT_VALUES} else _INSERT_RUNS,
-                new_states,
-            )
+            has_only_defaults = set(map(_unsent_of, new_states)) <= {_DEFAULT_VALUES}
+            self._add_runs(_INSERT_RUNS_SHORT if has_only_defaults else _INSERT_RUNS, new_states)
 
-    def _add_runs(self, part: _Cte, runs: list[RunState]) -> None:
-        self._add(part, list(map(part.row_of, runs)))
+    def _add_runs(self, cte: _Cte, runs: list[RunState]) -> None:
+        self._add(cte, list(map(cte.row_of, runs)))
 
     def add(self, name: str, rows: Sequence[Sequence[Any]]) -> None:
         """Add the rows of ``events``, ``requests``, ``logs`` or ``replies``. Call this at most once for each name."""
         self._add(_CTE_BY_NAME[name], rows)
 
-    def _add(self, part: _Cte, rows: Sequence[Sequence[Any]]) -> None:
+    def _add(self, cte: _Cte, rows: Sequence[Sequence[Any]]) -> None:
+        """Add a CTE unless it has no rows, and one argument for each of its columns, as `_cte_sql` expects."""
         if len(rows) == 1:
-            self._ctes.append((part, True))
-            self._arguments += encode_row(rows[0], part.are_numbers)
+            self._ctes.append((cte, True))
+            self._arguments += encode_row(rows[0], cte.are_numbers)
         elif rows:
-            self._ctes.append((part, False))
-            typed_columns = zip(zip(*rows, strict=True), part.are_numbers, strict=True)
+            self._ctes.append((cte, False))
+            typed_columns = zip(zip(*rows, strict=True), cte.are_numbers, strict=True)
             self._arguments += [
                 bigint_array(column) if is_number else text_array(column) for column, is_number in typed_columns
             ]
@@ -192,23 +197,14 @@ class CommitStatement:
             guard_arguments = [argument.encode() for argument in arguments]
         sql = _build_sql(tuple(self._ctes), schema, guard_query, is_synced, bool(self._journal_only_keys))
         journal_only_keys = [bigint_array(self._journal_only_keys)] if self._journal_only_keys else []
-        # The arguments must be in the order in which `_build_sql` numbers the placeholders.
-        return SqlStatement(
-            sql,
-            BinaryArguments(
-                [
-                    *guard_arguments,
-                    *self._arguments,
-                    *encode_row([self._existing_run_count], [True]),
-                    *journal_only_keys,
-                ]
-            ),
-        )
+        run_count = encode_row([self._existing_run_count], [True])  # one value, which is a number
+        # `_build_sql` numbers its placeholders in this order. Change both together.
+        return SqlStatement(sql, BinaryArguments([*guard_arguments, *self._arguments, *run_count, *journal_only_keys]))
 
 
 @cache
 def _build_sql(
-    parts_to_write: tuple[tuple[_Cte, bool], ...],
+    ctes: tuple[tuple[_Cte, bool], ...],
     schema: str,
     guard_query: str | None,
     is_synced: bool,
@@ -216,47 +212,56 @@ def _build_sql(
 ) -> str:
     """Return the SQL for a combination of CTEs, each given with whether it has only one row.
 
-    The placeholders are, in order: the guard's arguments, the columns of each CTE, the number of existing runs that the
-    statement must find, and the keys of the runs that only get events.
+    The placeholders must match the arguments that `CommitStatement.build` lists. They are, in order:
+
+    1. the guard's arguments, if there is a guard;
+    2. for each CTE, one for each of its `columns`;
+    3. the number of existing runs that the statement must find;
+    4. the keys of the runs that only get events, if there are any.
     """
-    ctes, placeholder_count, condition = [], 0, ""
+    placeholder_numbers = itertools.count(1)
+    definitions: list[str] = []
+    condition = ""
     if guard_query is not None:
         query = QUERIES[guard_query]
-        placeholder_count = query.count("?")
-        for number in range(1, placeholder_count + 1):
-            query = query.replace("?", f"${number}::text", 1)
-        ctes.append(f"obstacles AS MATERIALIZED ({query})")
+        while "?" in query:
+            query = query.replace("?", f"${next(placeholder_numbers)}::text", 1)
+        definitions.append(f"obstacles AS MATERIALIZED ({query})")
         condition = " WHERE NOT EXISTS (SELECT FROM obstacles)"
-    for part, is_single in parts_to_write:
-        name, columns, numbered_columns = (
-            part.name,
-            (*part.columns, *part.zeros),
-            enumerate(part.are_numbers, placeholder_count + 1),
-        )
-        # `unnest` is in the select list, because in FROM the server would first copy each array into a table.
-        template = "${}::{}" if is_single else "unnest(${}::{}[])"
-        values = [template.format(number, "bigint" if is_number else "text") for number, is_number in numbered_columns]
-        values += ["0::bigint"] * len(part.zeros)
-        replacements = {
-            "{rows}": f"(SELECT {', '.join(values)}{condition}) AS d ({', '.join(columns)})",
-            "{columns}": ", ".join(columns),
-            "{schema}": f'"{schema}"',
-            "{runs_taken}": ", ".join(f"{column} = d.{column}" for column in columns if column != "key"),
-            "{requests_taken}": ", ".join(f"{column} = excluded.{column}" for column in REQUEST_COLUMNS[1:]),
-        }
-        ctes.append(f"{name} AS ({_fill_template(name, replacements)})")
-        placeholder_count += len(part.columns)
-    # The final SELECT counts the runs that still exist, and divides by zero if any is missing. The CTE of the changed
-    # runs comes first if there is one.
-    first_part, _ = parts_to_write[0]
-    changed = "(SELECT count(*) FROM changed)" if first_part.name == "changed" else "0"
-    journal_only = (
-        _fill_template("count_still", {"{keys}": f"${placeholder_count + 2}"}) if has_journal_only_runs else "0"
-    )
-    count_check = {"{changed}": changed, "{still}": journal_only, "{meant}": f"${placeholder_count + 1}"}
+    for cte, is_single in ctes:
+        definitions.append(_cte_sql(cte, placeholder_numbers, schema, condition, is_single=is_single))
+
+    # The final SELECT counts the runs that still exist, and divides by zero if any is missing.
+    count_check = {"{changed}": "0", "{still}": "0", "{meant}": f"${next(placeholder_numbers)}"}
+    if any(cte.name == "changed" for cte, _ in ctes):
+        count_check["{changed}"] = "(SELECT count(*) FROM changed)"
+    if has_journal_only_runs:
+        count_check["{still}"] = _fill_template("count_still", {"{keys}": f"${next(placeholder_numbers)}"})
+    final_select = _fill_template("only_if_all_are_there", count_check)
     sync_setting = "" if is_synced else ", set_config('synchronous_commit', 'off', true)"
-    sql = f"WITH {', '.join(ctes)} {_fill_template('only_if_all_are_there', count_check)}{sync_setting}{condition}"
-    return with_schema(sql, schema)
+    return with_schema(f"WITH {', '.join(definitions)} {final_select}{sync_setting}{condition}", schema)
+
+
+def _cte_sql(cte: _Cte, placeholder_numbers: Iterator[int], schema: str, condition: str, *, is_single: bool) -> str:
+    """Return the definition of a CTE, which takes the next placeholder number for each column that is sent.
+
+    `condition` is the guard's ``WHERE`` clause, or empty. `is_single` says that the values are plain, and not arrays.
+    """
+    columns = (*cte.columns, *cte.zeros)
+    # `unnest` is in the select list, because in FROM the server would first copy each array into a table.
+    template = "${}::{}" if is_single else "unnest(${}::{}[])"
+    sql_types = ["bigint" if is_number else "text" for is_number in cte.are_numbers]
+    values = [template.format(next(placeholder_numbers), sql_type) for sql_type in sql_types]
+    values += ["0::bigint"] * len(cte.zeros)
+    replacements = {
+        "{rows}": f"(SELECT {', '.join(values)}{condition}) AS d ({', '.join(columns)})",
+        "{columns}": ", ".join(columns),
+        "{schema}": f'"{schema}"',
+        "{runs_taken}": ", ".join(f"{column} = d.{column}" for column in columns if column != "key"),
+        # The first column of a request is its key.
+        "{requests_taken}": ", ".join(f"{column} = excluded.{column}" for column in REQUEST_COLUMNS[1:]),
+    }
+    return f"{cte.name} AS ({_fill_template(cte.name, replacements)})"
 
 
 def _fill_template(name: str, replacements: dict[str, str]) -> str:

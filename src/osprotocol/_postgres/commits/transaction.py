@@ -5,6 +5,10 @@ writes. Most reads take no locks: if another process changes a run first, the ne
 runs the batch again in a new transaction. Most of the code here saves round trips, in three ways. Writes are deferred
 until the next read or the commit. Reads are discovered by dry runs and fetched together. And a read whose result is
 almost certain is replaced by an assumption, which a guard query in the commit statement verifies.
+
+A *dry run* executes operations without the server, only to see what they read (`dry_run.py`). A *wait* is a read that
+missed the `ReadCache` and took a round trip. A *prediction* is the guessed state of a run that another process has just
+started (`_postgres/new_runs.py`); claiming it unread is one of the two assumptions, and `rare_keys` is the other.
 """
 
 from __future__ import annotations
@@ -40,8 +44,10 @@ from osprotocol.errors import StoreError
 
 T = TypeVar("T")
 R = TypeVar("R")
-# The most rounds of dry runs in one read-ahead, and the most passes over the operations of one batch.
-_MAX_DRY_RUNS, _MAX_PASSES = 32, 16
+_MAX_DRY_RUNS = 32
+"""The most rounds of dry runs in one read-ahead."""
+_MAX_PASSES = 16
+"""The most passes over the operations of one batch. The last pass postpones nothing."""
 _LOCK = "SELECT pg_advisory_xact_lock(hashtext(name)) FROM unnest($1::text[]) AS name"
 _LOCK_WITH_SHORT_TIMEOUT = """
 SELECT set_config('lock_timeout', '10ms', true), pg_advisory_xact_lock(hashtext(name)),
@@ -55,6 +61,8 @@ _WORKER_QUERIES = {"describe_worker", "stop_worker", "end_worker", "put_pauses"}
 """The writes after which other workers must read the workers and the pauses again."""
 _TOMBSTONE_KEPT_US = 86_400_000_000
 """How long the event that records a deletion of runs stays in the journal: one day."""
+_TOMBSTONE_KEY = 0
+"""The run key of the events that record a deletion of runs. No real run has this key."""
 _CLAIM_QUERIES = ("ready_runs", "ready_children", "ready_in_turn")
 """The queries that search for ready runs and lock their rows."""
 
@@ -100,7 +108,10 @@ class TrackedCache:
 class PostgresTransaction(Transaction):
     """One try at a batch. It decides on states that may be slightly stale, and relies on conflicts to detect that.
 
-    The store calls `run_all`, `check_unchanged` and `write`, and then commits with `last_statement`.
+    The store calls `run_all`, `check_unchanged` and `write`, and then commits with `last_statement`. It only reads the
+    attributes. `Transaction` in `_store/transaction.py` describes the overridden methods that have no docstring here.
+    It also owns what the operations have changed (`_dirty_by_key`, `_new_events`, `_requests`, `_logs`, `_replies`,
+    `_audit`), and `_loaded_by_key`, the states as they were read from the database.
 
     Args:
         connection: a write connection.
@@ -108,23 +119,35 @@ class PostgresTransaction(Transaction):
         keys: generates the keys of new runs and requests.
         owned: the cached states of the runs that this process owns.
         now: the instant of the commit.
+        may_assume: whether assumptions may replace reads. The store forbids that after one was wrong.
+        uses_turn_lock: whether to take the turn lock, because of a recent lock timeout; see `lock`.
+        had_rare_keys: the attribute of that name from the previous commit.
 
     Attributes:
-        uses_turn_lock: set by the store after a recent lock timeout. The transaction then takes the turn lock; see
-            `lock`.
-        uses_short_lock_timeout: whether the transaction has asked for a lock with the short timeout.
-        may_assume: set by the store if assumptions may replace reads.
+        uses_short_lock_timeout: whether the transaction has asked for a lock with the short timeout. The store reads
+            this after a lock timeout.
         had_rare_keys: whether `rare_keys` found any keys when this process last ran its query.
         predicted_key: the key of the run that `assume_ready` has accepted; None if there is none.
     """
 
-    uses_turn_lock = uses_short_lock_timeout = had_rare_keys = False
+    uses_short_lock_timeout = False
     predicted_key: int | None = None
     corruption_errors = (UnicodeDecodeError, psycopg.DataError)
     batch_errors = (psycopg.Error, StoreError, StaleStateError)
     data_errors = (psycopg.DataError, psycopg.IntegrityError, psycopg.errors.ProgramLimitExceeded)
 
-    def __init__(self, connection: Connection, schema: str, keys: KeyGenerator, owned: OwnedRuns, now: int) -> None:
+    def __init__(
+        self,
+        connection: Connection,
+        schema: str,
+        keys: KeyGenerator,
+        owned: OwnedRuns,
+        now: int,
+        *,
+        may_assume: bool,
+        uses_turn_lock: bool,
+        had_rare_keys: bool,
+    ) -> None:
         self.tracked_cache = TrackedCache(owned)
         super().__init__(self.tracked_cache, now)
         self.connection = connection
@@ -135,23 +158,26 @@ class PostgresTransaction(Transaction):
         # The keys of the ready runs whose rows such a search has locked.
         self._locked_ready_keys: list[int] = []
         self._held_times: list[tuple[Any, ...]] = []  # the rows of ``hold_runs``: ready_at and due_at
-        self.may_assume = False
+        self._may_assume = may_assume
+        self._uses_turn_lock = uses_turn_lock
+        self.had_rare_keys = had_rare_keys
         # The guard of an assumption: a query's name and arguments. If it finds a row, the commit writes nothing.
         self._guard: tuple[str, ...] | None = None
         # The names of the write queries that were executed.
         self._write_queries: set[str] = set()
-        self._has_changed_rows = False
-        self._locks: set[str] = set()
+        self._has_changed_rows = False  # whether `try_execute_many` has changed a row
+        self._locks: set[str] = set()  # the names of the advisory locks that are held
         self._reads = ReadCache(connection)
         # The keys of the runs whose rows the query ``hold_run`` has locked.
         self._held_keys: set[object] = set()
-        self._message_keys: list[int] = []
+        self._message_keys: list[int] = []  # reserved for new messages, and still unused
         self._operation_count = 1
         self._last_audit: ChainLink | None = None
 
     def run_all(self, operations: list[Operation]) -> None:
         """Run the operations of a batch. Those with the same `Operation.sequence` keep their order."""
-        self._operation_count, pending, passes = len(operations), operations, 1
+        self._operation_count = len(operations)
+        pending, passes = operations, 1
         while pending := self._run_pass(pending, may_postpone=passes < _MAX_PASSES):
             passes += 1
         run_grouped(self, operations)
@@ -162,37 +188,35 @@ class PostgresTransaction(Transaction):
         Returns the operations that are postponed to the next pass. Each of those reads what an earlier operation of its
         sequence writes in this pass, or follows one that does. In the next pass, their reads can be fetched together.
         """
-        reads, waits = self._reads, 0
-        dependent_functions, postponed_sequences, postponed = set[object](), set[object](), list[Operation]()
+        reads = self._reads
+        waits = 0
+        dependent_functions: set[object] = set()
+        postponed_sequences: set[object] = set()
+        postponed: list[Operation] = []
         for index, operation in enumerate(operations):
             # An operation without a sequence may depend on any earlier one, so it must not overtake a postponed one.
             if postponed and operation.sequence is None:
                 return postponed + operations[index:]
-            if (
-                dependent_functions
-                and may_postpone
-                and (operation.run in dependent_functions or operation.sequence in postponed_sequences)
-            ):
-                postponed_sequences.add(operation.sequence)
-                postponed.append(operation)
-                continue
+            if dependent_functions and may_postpone:
+                must_wait = operation.run in dependent_functions or operation.sequence in postponed_sequences
+                if must_wait:
+                    postponed_sequences.add(operation.sequence)
+                    postponed.append(operation)
+                    continue
             misses_before = reads.misses
             run_operation(self, operation)
             reads.expected = []
-            # Reading ahead may not help, so it is done only when the number of waits is a power of two.
-            if (
-                reads.misses > misses_before
-                and operation.sequence is not None
-                and (waits := waits + 1).bit_count() == 1
-            ):
-                remaining = (
-                    later
+            if reads.misses == misses_before or operation.sequence is None:
+                continue
+            waits += 1
+            # Reading ahead may not help, so it is done only after the 1st, 2nd, 4th, 8th, ... wait.
+            if waits.bit_count() == 1:
+                remaining = [
+                    _PendingFunction(later.sequence, later.run)
                     for later in operations[index + 1 :]
                     if later.sequence is not None and later.sequence not in postponed_sequences
-                )
-                dependent_functions |= self._read_ahead(
-                    [_PendingFunction(later.sequence, later.run) for later in remaining]
-                )
+                ]
+                dependent_functions |= self._read_ahead(remaining)
         return postponed
 
     def for_each(self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
@@ -205,47 +229,53 @@ class PostgresTransaction(Transaction):
         for done, item in enumerate(items, 1):
             misses_before = self._reads.misses
             results.append(function(self, item))
-            if self._reads.misses > misses_before and (waits := waits + 1).bit_count() == 1:
+            if self._reads.misses == misses_before:
+                continue
+            waits += 1
+            if waits.bit_count() == 1:
+                # The items are independent, so each is a sequence of its own.
                 self._read_ahead(
                     [_PendingFunction(number, partial(call, later)) for number, later in enumerate(items[done:])]
                 )
         return results
 
-    def _read_ahead(self, works: list[_PendingFunction]) -> set[object]:
-        """Do dry runs of `works`, take the locks and fetch the reads that they ask for, and repeat while that helps.
+    def _read_ahead(self, functions: list[_PendingFunction]) -> set[object]:
+        """Do dry runs of functions, take the locks and fetch the reads that they ask for, and repeat if that helps.
 
         Returns the functions that cannot continue until the earlier ones of their sequence have really written.
         """
         needs, dependent = dict[Need, None](), set[object]()
         for _ in range(_MAX_DRY_RUNS):
             # A single function has nothing to share its round trips with.
-            if len(works) < 2:
+            if len(functions) < 2:
                 break
             dry_run = DryRun(self, self._reads.get, self.now)
             dry_run.replies_since = self.replies_since
             outcomes_by_sequence = defaultdict[object, set[DryRunOutcome]](set)
-            for sequence, function in works:
+            for sequence, function in functions:
+                earlier_outcomes = outcomes_by_sequence[sequence]
                 # Once a function is blocked, the later ones of its sequence are skipped.
-                if "blocked" not in (earlier_outcomes := outcomes_by_sequence[sequence]):
-                    if (outcome := dry_run.outcome_of(function)) == "blocked" and earlier_outcomes:
-                        dependent.add(function)
-                    earlier_outcomes.add(outcome)
+                if "blocked" in earlier_outcomes:
+                    continue
+                outcome = dry_run.outcome_of(function)
+                if outcome == "blocked" and earlier_outcomes:
+                    dependent.add(function)
+                earlier_outcomes.add(outcome)
             needs |= dict.fromkeys(dry_run.needs)
             self.lock(*sorted(dry_run.locks))
             try:
                 self._reads.fetch(needs)
             except UnicodeEncodeError:
                 break  # Nothing was sent, and the real execution rejects only the operation with the invalid text.
-            works = [work for work in works if "unfetched" in outcomes_by_sequence[work.sequence]]
+            # Only the sequences that stopped at a read can get further in the next round.
+            functions = [pending for pending in functions if "unfetched" in outcomes_by_sequence[pending.sequence]]
         return dependent
 
     def get(self, key: int) -> RunState | None:
         """Return the state of a run if it is in memory, or else None. Dry runs use this as their `Cache`."""
-        return (
-            self._dirty_by_key[key].state
-            if key in self._dirty_by_key
-            else self.tracked_cache.states.get(key) or self._loaded_by_key.get(key)
-        )
+        if key in self._dirty_by_key:
+            return self._dirty_by_key[key].state
+        return self.tracked_cache.states.get(key) or self._loaded_by_key.get(key)
 
     # ------------------------------------------------------------------ reading
 
@@ -254,11 +284,7 @@ class PostgresTransaction(Transaction):
         return iter(self.rows(query, *arguments))
 
     def rows(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
-        """Return the rows of a named query. Queries that lock rows begin the transaction, so that their locks last.
-
-        A search for ready runs also reads the states and short journals of the runs that it locks, in the same round
-        trip, because the worker is about to claim them.
-        """
+        """Return the rows of a named query. Queries that lock rows begin the transaction, so that their locks last."""
         if query == "hold_runs":
             self.connection.begin()
             times = self.connection.rows(query, arguments)
@@ -268,6 +294,14 @@ class PostgresTransaction(Transaction):
             self.connection.begin()  # This query locks rows too.
         if query not in _CLAIM_QUERIES:
             return self._reads.rows((query, arguments))
+        return self._search_ready_runs(query, arguments)
+
+    def _search_ready_runs(self, query: str, arguments: tuple[object, ...]) -> list[tuple[Any, ...]]:
+        """Return the rows of one of the `_CLAIM_QUERIES`.
+
+        The same round trip reads the states and short journals of the runs that the query locks, because the worker is
+        about to claim them.
+        """
         connection = self.connection
         connection.begin()
         search, runs, events = connection.execute_all(
@@ -277,7 +311,7 @@ class PostgresTransaction(Transaction):
         )
         states = with_requests(connection, runs.rows)
         self._loaded_by_key |= states
-        self._reads.record_write(LOAD_RUN, [*zip(states)])
+        self._reads.record_write(LOAD_RUN, [(key,) for key in states])
         self._locked_ready_keys += states
         self._journals |= {key: [] for key, state in states.items() if state.chapter_length <= SHORT_JOURNAL_EVENTS}
         for run_key, *columns, stored_checksum in events.rows:
@@ -323,7 +357,7 @@ class PostgresTransaction(Transaction):
         `last_statement`, so there must be no other writes.
         """
         is_single_statement = not (self._reads.has_writes or self._has_large_values or self._audit)
-        if not self.may_assume or not is_single_statement or self._guard is not None:
+        if not self._may_assume or not is_single_statement or self._guard is not None:
             return False
         self._guard = query, *arguments
         return True
@@ -372,9 +406,10 @@ class PostgresTransaction(Transaction):
         if events is None:
             events = super()._stored_journal(key, first)
         dirty_run = self._dirty_by_key.get(key)
-        last_stored_event = (
-            dirty_run.events[0].number - 1 if dirty_run is not None and dirty_run.events else self.state(key).event
-        )
+        if dirty_run is not None and dirty_run.events:
+            last_stored_event = dirty_run.events[0].number - 1
+        else:
+            last_stored_event = self.state(key).event
         # The journal is newer than the state, so another process has changed the run.
         if events and events[-1].number > last_stored_event:
             raise StaleStateError()
@@ -388,11 +423,10 @@ class PostgresTransaction(Transaction):
             self.connection.defer(*self._write_statements(query, batch))
 
     def try_execute_many(self, query: str, rows: Sequence[Sequence[object]]) -> list[bool]:
-        changed = (
-            [result.rowcount > 0 for result in self.connection.execute_all(*self._write_statements(query, rows))]
-            if rows
-            else []
-        )
+        if not rows:
+            return []
+        results = self.connection.execute_all(*self._write_statements(query, rows))
+        changed = [result.rowcount > 0 for result in results]
         self._has_changed_rows |= any(changed)
         return changed
 
@@ -413,21 +447,21 @@ class PostgresTransaction(Transaction):
 
         A batch takes locks in the order of its operations, so two batches could deadlock, which would stall both
         processes for a second. A transaction that already holds a lock therefore waits only 10 ms for another, and
-        otherwise fails and is repeated. For a while after such a failure, the store sets `uses_turn_lock`: transactions
-        then take the turn lock first, and may wait without limit, because only one of them holds it at a time. Waiting
-        for the lock of the audit log is always safe, because it is taken last.
+        otherwise fails and is repeated. For a while after such a failure, the store passes `uses_turn_lock`:
+        transactions then take the turn lock first, and may wait without limit, because only one of them holds it at a
+        time. Waiting for the lock of the audit log is always safe, because it is taken last.
         """
         new_names = [name for name in names if name not in self._locks]
         if not new_names:
             return
-        if self.uses_turn_lock and not self._locks and new_names != [_AUDIT_LOCK]:
+        if self._uses_turn_lock and not self._locks and new_names != [_AUDIT_LOCK]:
             new_names.insert(0, _TURN_LOCK)
         self._locks.update(new_names)
         # What was read before the lock may have been changed by its previous holder. Reserved message keys may be lower
         # than those that the holder has used.
         self._reads.clear()
         self._message_keys = []
-        may_wait = self.uses_turn_lock or len(self._locks) == 1 or new_names == [_AUDIT_LOCK]
+        may_wait = self._uses_turn_lock or len(self._locks) == 1 or new_names == [_AUDIT_LOCK]
         self.uses_short_lock_timeout |= not may_wait
         qualified = text_array([f"osprotocol {self._schema} {name}" for name in new_names])
         self.connection.defer(SqlStatement(_LOCK if may_wait else _LOCK_WITH_SHORT_TIMEOUT, (qualified,)))
@@ -461,15 +495,22 @@ class PostgresTransaction(Transaction):
     def leave_tombstone(self, removed: int) -> None:
         """Write an event that notifies readers of the journal that `removed` runs were deleted.
 
-        Such events belong to the run key 0, which no run has. Their numbers are instants, so that old ones can be
-        deleted by number.
+        Such events belong to `_TOMBSTONE_KEY`. Their numbers are instants, so that old ones can be deleted by number.
         """
         # Several deletions can share an instant, for example in one batch, but their numbers must differ.
-        last_number = dict(self.rows("latest_events", bigint_array([0]))).get(0, 0)
+        last_number = dict(self.rows("latest_events", bigint_array([_TOMBSTONE_KEY]))).get(_TOMBSTONE_KEY, 0)
         event = Event(max(self.now, last_number + 1), self.now, "runs.deleted", value=encode({"runs": removed}))
         sequence = f'"{self._schema}".journal_ids'
-        self.execute("forget_events", 0, 0, self.now - _TOMBSTONE_KEPT_US)
-        self.execute("leave_tombstone", sequence, event.number, event.at, event.type, event.value, checksum(0, event))
+        self.execute("forget_events", _TOMBSTONE_KEY, 0, self.now - _TOMBSTONE_KEPT_US)
+        self.execute(
+            "leave_tombstone",
+            sequence,
+            event.number,
+            event.at,
+            event.type,
+            event.value,
+            checksum(_TOMBSTONE_KEY, event),
+        )
 
     def check_unchanged(self) -> None:
         """Raise `StaleStateError` if another process has changed a run whose possibly stale state was used.
@@ -528,15 +569,13 @@ class PostgresTransaction(Transaction):
         payload = NotifyPayload(
             has_deleted=self.has_deleted, has_worker_changes=not write_queries.isdisjoint(_WORKER_QUERIES)
         )
-        is_only_progress = worker_key is not None and not (
-            payload.has_deleted or payload.has_worker_changes or "put_schedule" in write_queries
-        )
+        changes_more_than_runs = payload.has_deleted or payload.has_worker_changes or "put_schedule" in write_queries
+        is_only_progress = worker_key is not None and not changes_more_than_runs
         for dirty_run in self._dirty_by_key.values():
             if dirty_run.events:
                 payload.add_changed_run(dirty_run.state, dirty_run.events[0].number)
-                is_only_progress = (
-                    is_only_progress and dirty_run.state.owner == worker_key and not dirty_run.state.open_requests
-                )
+                if dirty_run.state.owner != worker_key or dirty_run.state.open_requests:
+                    is_only_progress = False
         if payload.ready_count:
             # Each worker's fair share is a part of the whole batch, including the runs that this worker took.
             payload.ready_count += len(self.claimed)

@@ -28,6 +28,8 @@ _LOCATION: Final = re.compile(
     rf"(?P<hosts>{_HOST}(?:,{_HOST})*)(?:/(?P<database>[^?]*))?(?:\?(?P<query>.*))?", re.DOTALL
 )
 """Matches what follows the credentials: one or more hosts with optional ports, the database, and the query string."""
+_AT_SIGN_IN_DATABASE: Final = re.compile(r"(?:(?P<credentials>[^@/?]*)@)?(?P<location>[^@/?]*/[^/?]*@[^/?]*)")
+"""Matches ``me:pw@host/my@db`` and ``host/my@db``: an ``@`` after the only ``/``, and at most one before it."""
 _SECRET_KEY: Final = re.compile("pass|pwd|secret|key|listen", re.IGNORECASE)
 """Matches the names of parameters whose values may contain a password."""
 _LIBPQ_NAMES: Final = {"ssl": "sslmode", "timeout": "connect_timeout", "database": "dbname"}
@@ -85,34 +87,42 @@ def parse_address(url: str) -> Address:
     parameters = _parse_parameters(location["query"] or "")
     schema, listen = parameters.pop("schema", "osp"), parameters.pop("listen", "")
     user, colon, password = (credentials or "").partition(":")
-    # These parts may appear in error messages, so a misplaced password must not end up in one of them.
-    visible_parts = (
-        user,
-        database or "",
-        schema,
-        *(text for key, text in parameters.items() if not _allows_any_text(key)),
-    )
-    if any(PASSWORD_SETTING.search(text) for text in visible_parts):
-        raise _invalid_url_error(
-            "has password= inside another part; put '?' before the first parameter and '&' before others"
-        )
+    _reject_misplaced_password(user, database or "", schema, parameters=parameters)
     if not _SCHEMA.fullmatch(schema):
         raise InvalidOptionError("url", f"the schema name {schema[:80]!r} is not valid; use a-z, 0-9 and _")
 
     is_ambiguous = "@" in (database or "")
     if is_postgres(listen):
         listen_address = parse_address(listen)
-        listen, is_ambiguous = listen_address.url, is_ambiguous or listen_address.is_ambiguous
-    scheme, path = f"{scheme_match[1].lower()}://", "" if database is None else f"/{database}"
-    display_url = scheme + ("..." if is_ambiguous else f"{'' if credentials is None else f'{user}@'}{hosts}{path}")
-    # This call only validates the hosts.
-    _decoded(hosts)
-    libpq_url = scheme + ("" if credentials is None else f"{_escaped(user)}{colon}{_escaped(password)}@") + hosts
-    libpq_url += "" if database is None else f"/{_escaped(database)}"
-    libpq_url += f"?{urlencode(parameters, quote_via=quote)}" if parameters else ""
-    return Address(
-        libpq_url, schema, listen, display_url if schema == "osp" else f"{display_url}?schema={schema}", is_ambiguous
-    )
+        listen = listen_address.url
+        is_ambiguous |= listen_address.is_ambiguous
+    _decoded(hosts)  # This call only validates the hosts.
+
+    display_url = libpq_url = scheme = f"{scheme_match[1].lower()}://"
+    if credentials is not None:
+        display_url += f"{user}@"
+        libpq_url += f"{_escaped(user)}{colon}{_escaped(password)}@"
+    display_url += hosts
+    libpq_url += hosts
+    if database is not None:
+        display_url += f"/{database}"
+        libpq_url += f"/{_escaped(database)}"
+    if parameters:
+        libpq_url += f"?{urlencode(parameters, quote_via=quote)}"
+    if is_ambiguous:
+        display_url = f"{scheme}..."
+    if schema != "osp":
+        display_url += f"?schema={schema}"
+    return Address(libpq_url, schema, listen, display_url, is_ambiguous)
+
+
+def _reject_misplaced_password(*parts: str, parameters: dict[str, str]) -> None:
+    """Raise if ``password=`` is in a part of the URL, or in a parameter, that error messages may show."""
+    visible_parts = (*parts, *(text for key, text in parameters.items() if not _allows_any_text(key)))
+    if any(PASSWORD_SETTING.search(text) for text in visible_parts):
+        raise _invalid_url_error(
+            "has password= inside another part; put '?' before the first parameter and '&' before others"
+        )
 
 
 def _invalid_url_error(problem: str) -> InvalidOptionError:
@@ -127,22 +137,31 @@ def _split_credentials(after_scheme: str) -> tuple[str | None, re.Match[str]]:
     ``@`` in what looks like the name of the database is left there, and `parse_address` marks such an address as
     ambiguous.
     """
-    parameter_starts = (
-        match.start() for match in re.finditer(r"[?&](\w+)=", after_scheme) if match[1] in _known_keys()
-    )
-    before_query = after_scheme[: next(parameter_starts, len(after_scheme))]
-    credentials, at_sign, tail = before_query.rpartition("@")
+    before_query = after_scheme[: _query_start(after_scheme)]
     # For libpq, the first "@" ends the password, and a later one is part of the database's name.
-    if at_in_database := re.fullmatch(r"(?:([^@/?]*)@)?([^@/?]*/[^/?]*@[^/?]*)", before_query):
-        location = _LOCATION.fullmatch(after_scheme[at_in_database.start(2) :])
+    if match := _AT_SIGN_IN_DATABASE.fullmatch(before_query):
+        location = _LOCATION.fullmatch(after_scheme[match.start("location") :])
         if location is not None:
-            return at_in_database[1], location
-    if re.search(r"\?.*=", credentials, re.DOTALL) or re.search(r"[/?]", credentials.partition(":")[0]):
+            return match["credentials"], location
+
+    credentials, at_sign, _ = before_query.rpartition("@")
+    user, _, _ = credentials.partition(":")
+    # In "host/db?unknown=a@b" the "@" ends no credentials. Guessing could put a password into the host's name.
+    includes_parameter = re.search(r"\?.*=", credentials, re.DOTALL) is not None
+    if includes_parameter or "/" in user or "?" in user:
         raise InvalidOptionError("url", f"has an '@' after a '/' or after an unknown parameter; {ESCAPING_ADVICE}")
-    location = _LOCATION.fullmatch(after_scheme[len(before_query) - len(tail) :])
+    location = _LOCATION.fullmatch(after_scheme.removeprefix(credentials + at_sign))
     if location is None:
         raise _invalid_url_error("has no valid host and port")
-    return credentials if at_sign else None, location
+    return (credentials if at_sign else None), location
+
+
+def _query_start(url: str) -> int:
+    """Return the index of the ``?`` or ``&`` before the first known parameter, or the length if there is none."""
+    for match in re.finditer(r"[?&](\w+)=", url):
+        if match[1] in _known_keys():
+            return match.start()
+    return len(url)
 
 
 @cache
@@ -165,27 +184,42 @@ def _parse_parameters(query: str) -> dict[str, str]:
     for pair in query.split("&") if query else ():
         key, equals_sign, value = (_decoded(part.replace("+", " ")) for part in pair.partition("="))
         # libpq would quote an unknown parameter in its error, but this one may be the rest of a password with an "&".
-        if not equals_sign or (key not in _known_keys() and (follows_secret or not key.isidentifier())):
+        may_be_password = key not in _known_keys() and (follows_secret or not key.isidentifier())
+        if not equals_sign or may_be_password:
             raise InvalidOptionError("url", f"has a parameter that is not a known name=value; {ESCAPING_ADVICE}")
         follows_secret = follows_secret or _SECRET_KEY.search(key) is not None
         if key == "host":
             hosts.append(value)
-        elif key == "unix_sock":
-            parameters["host"], _, parameters["port"] = value.partition("/.s.PGSQL.")
-        elif key == "direct_tls":
-            parameters |= {"sslnegotiation": "direct"} if value.lower() in ("true", "1") else {}
         elif key not in _IGNORED_PARAMETERS:
-            parameters[_LIBPQ_NAMES.get(key, key)] = _SSL_MODES.get(value.lower(), value) if key == "ssl" else value
+            parameters |= _for_libpq(key, value)
     return parameters | _hosts_and_ports(hosts)
+
+
+def _for_libpq(key: str, value: str) -> dict[str, str]:
+    """Return the parameters of libpq that mean the same as a parameter of any driver."""
+    if key == "unix_sock":  # the path of the socket, such as /run/postgresql/.s.PGSQL.5432
+        folder, _, port = value.partition("/.s.PGSQL.")
+        return {"host": folder, "port": port}
+    if key == "direct_tls":
+        return {"sslnegotiation": "direct"} if value.lower() in ("true", "1") else {}
+    if key == "ssl":
+        value = _SSL_MODES.get(value.lower(), value)
+    return {_LIBPQ_NAMES.get(key, key): value}
 
 
 def _hosts_and_ports(hosts: list[str]) -> dict[str, str]:
     """Convert SQLAlchemy's ``host=a:5432&host=b:5433`` to libpq's ``host=a,b&port=5432,5433``."""
-    pairs = [
-        match.groups() if (match := re.fullmatch(r"([\w.-]+|/.*):([0-9]+)", entry)) else (entry, "") for entry in hosts
-    ]
-    parameters = {"host": ",".join(host for host, _ in pairs)} if pairs else {}
-    return parameters | ({"port": ",".join(port for _, port in pairs)} if any(port for _, port in pairs) else {})
+    names, ports = [], []
+    for entry in hosts:
+        match = re.fullmatch(r"(?P<name>[\w.-]+|/.*):(?P<port>[0-9]+)", entry)
+        names.append(match["name"] if match else entry)
+        ports.append(match["port"] if match else "")
+    parameters = {}
+    if names:
+        parameters["host"] = ",".join(names)
+    if any(ports):
+        parameters["port"] = ",".join(ports)
+    return parameters
 
 
 def _decoded(part: str) -> str:
