@@ -163,13 +163,12 @@ class ChangeRouter(ChangeFilter):
         `is_served` is False, the callbacks that workflows declare do not count, only those given at a start.
         """
         callbacks = self._worker.callbacks
-        if callbacks.may_call if is_served else callbacks.has_runs_with_functions:
+        may_have_callbacks = callbacks.may_call if is_served else callbacks.has_runs_with_functions
+        if may_have_callbacks:
             return runs
-        attempts, left_to_others, warm = (
-            self._worker.attempts,
-            self._worker.skipped_event_by_run,
-            self._worker.warm.copies,
-        )
+        attempts = self._worker.attempts
+        left_to_others = self._worker.skipped_event_by_run
+        warm = self._worker.warm.copies
         return {key for key in runs if key in self.listeners or key in attempts or key in left_to_others or key in warm}
 
     def watched_runs(self) -> WatchedRuns | None:
@@ -206,6 +205,7 @@ class ChangeRouter(ChangeFilter):
         for key, change in changes.items():
             if change.state.due_at is not None and self._worker.accepts_runs:
                 self._timers.wake_by(change.state.due_at)
+            # Unlike `due_at`, `timer_at` includes the expiry of the run and its deletion.
             if (change.state.expires_at or change.state.keep_us) and self._worker.accepts_runs:
                 self._timers.wake_by(change.state.timer_at)
             if key in self._outdated_keys:
@@ -225,7 +225,8 @@ class ChangeRouter(ChangeFilter):
 
     def _on_failover(self) -> None:
         """Mark what this process knows of runs as outdated, because the new server may lack their last events."""
-        self._failovers, self._outdated_keys = self._counters.failovers, set(self.listeners)
+        self._failovers = self._counters.failovers
+        self._outdated_keys = set(self.listeners)
         self._on_deleted()
         for callback in self.on_failover:
             callback()
@@ -238,7 +239,8 @@ class ChangeRouter(ChangeFilter):
 
         The listeners of a run that no longer exists are ended. If the read fails, the next `distribute` tries again.
         """
-        keys, self._is_reloading = list(self._outdated_keys), True
+        keys = list(self._outdated_keys)
+        self._is_reloading = True
 
         def load(reader: Reader) -> dict[int, RunState | None]:
             reader.require_durable()

@@ -62,7 +62,8 @@ class Listeners:
 
     def has_unfinished(self) -> bool:
         """Return whether any listener's run is not known to have ended. Any thread may call this."""
-        # Iterate over a copy, because the event loop may change the table meanwhile.
+        # Iterate over a copy, because the event loop may change the table meanwhile. The newest runs come first,
+        # because they are the likeliest to be unfinished.
         return not all(
             registration.has_ended
             for registrations in reversed([*self._registrations_by_key.values()])
@@ -76,11 +77,9 @@ class Listeners:
         """
         method: Any = listener
         registration = _Registration(method.__self__, _Registration.stop)
-        registration.registrations_by_key, registration.key, registration.function = (
-            self._registrations_by_key,
-            key,
-            method.__func__,
-        )
+        registration.registrations_by_key = self._registrations_by_key
+        registration.key = key
+        registration.function = method.__func__
         registration.has_ended = False
         self._registrations_by_key.setdefault(key, []).append(registration)
         return registration.stop

@@ -52,7 +52,9 @@ async def set_paused(
         return PauseInfo(kind=kind, name=name, warnings=() if has_changed else (f"{kind} {name!r} was not paused",))
 
     def read_confirmations(reader: Reader) -> tuple[PauseInfo, bool]:
-        info, version = read_pause(reader, kind, name), stored_pauses(reader).version
+        """Return the pause with its warnings, and whether all workers that can confirm it have done so."""
+        info = read_pause(reader, kind, name)
+        version = stored_pauses(reader).version
         peers = [peer for peer in workers_of(reader, kind, name) if worker.store.liveness.is_alive(peer.key)]
         # Workers of releases up to 0.2.0 (`FIRST_FORMAT`) never confirm a pause, so do not wait for them.
         unconfirmed_warnings = [
@@ -61,12 +63,10 @@ async def set_paused(
             if peer.format > FIRST_FORMAT
             and decode_or(peer.accepts or "{}", dict, {}).get(CONFIRMED_PAUSES_KEY) != version
         ]
-        no_worker_warnings = (
-            [] if peers else [f"no running worker has {kind} {name!r}; check the name with 'osp queues'"]
-        )
-        return info.model_copy(
-            update={"warnings": (*info.warnings, *unconfirmed_warnings, *no_worker_warnings)}
-        ), not unconfirmed_warnings
+        warnings = [*info.warnings, *unconfirmed_warnings]
+        if not peers:
+            warnings.append(f"no running worker has {kind} {name!r}; check the name with 'osp queues'")
+        return info.model_copy(update={"warnings": tuple(warnings)}), not unconfirmed_warnings
 
     delays_s = iter(_POLL_DELAYS_S)
     while True:

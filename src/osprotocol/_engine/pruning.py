@@ -82,8 +82,10 @@ class Prune:
             finds_started: look for the runs that the matching runs have started, so that `remaining` reports them.
             started: also delete those started runs, by the same rules. It needs `finds_started`.
         """
-        worker, run_filter, after = self._worker, replace(self._filter, ended_before=self._before), 0
+        worker = self._worker
         readers, writer = worker.readers, worker.writer
+        run_filter = replace(self._filter, ended_before=self._before)
+        after = 0  # the key of the last run that was looked at
         last_key = await readers.read(partial(last_prunable_key, filter=run_filter))
         find_batch = partial(
             prunable_keys, filter=run_filter, dialect=worker.store.dialect, last=last_key, limit=_BATCH_SIZE
@@ -92,7 +94,8 @@ class Prune:
             after = keys[-1]
             old_started_keys = await readers.read(partial(self._find_started_runs, keys=keys)) if finds_started else []
             # Delete started runs before their starters: after an interruption, they can only be found through those.
-            keys = [*dict.fromkeys([*reversed(old_started_keys), *keys])] if started else keys
+            if started:
+                keys = list(dict.fromkeys([*reversed(old_started_keys), *keys]))
             for offset in range(0, len(keys), _BATCH_SIZE):
                 prune_batch = partial(
                     retention.prune, keys=keys[offset : offset + _BATCH_SIZE], before=from_datetime(self._before)
@@ -129,11 +132,11 @@ class Prune:
         labels or a workflow.
         """
         only, before = self._filter, from_datetime(self._before)
+        # These are SQL conditions on the table of runs, which is called ``r``.
         condition_by_reason: dict[KeptReason, str] = {}
         if only.labels or only.workflow is not None:
-            condition_by_reason["unfinished"] = "r.ended_at IS NULL" + (
-                "" if only.labels else f" AND r.created_at < {before}"
-            )
+            only_old = "" if only.labels else f" AND r.created_at < {before}"
+            condition_by_reason["unfinished"] = f"r.ended_at IS NULL{only_old}"
             condition_by_reason["child"] = f"r.ended_at < {before} AND r.parent IS NOT NULL AND NOT {IN_PAST_CHAPTER}"
         if only.labels:
             condition_by_reason["newer"] = f"r.ended_at >= {before}"
@@ -151,7 +154,8 @@ class Prune:
                 for key, run_id in surviving_runs
                 if self._reason_by_key[key] == reason and run_id not in listed_ids
             ]
-            count_and_ids_by_reason[reason] = len(ids), ids if only.labels else ids[:_MAX_LISTED_IDS]
+            shown_ids = ids if only.labels else ids[:_MAX_LISTED_IDS]
+            count_and_ids_by_reason[reason] = len(ids), shown_ids
         return tuple(
             Remaining(reason=reason, runs=count, run_ids=tuple(ids), message=_MESSAGE_BY_REASON[reason])
             for reason, (count, ids) in sorted(count_and_ids_by_reason.items())

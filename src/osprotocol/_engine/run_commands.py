@@ -40,7 +40,9 @@ async def commit_command(
         run_id: the id that the caller gave, which may be shortened. It guards against an outdated `key`.
         command: what to do.
     """
-    request_id, actor = getattr(command, "request_id", None), acting.get()
+    request_id = getattr(command, "request_id", None)  # Only commands that address a request have one.
+    actor = acting.get()
+    # `apply` sets these two, for use after the commit.
     rejections: list[Exception] = []
     has_successor = False
     if (isinstance(command, c.Respond) and is_large(command.answer)) or writes_files(command):

@@ -183,10 +183,8 @@ def _check_durability(connection: Connection) -> Finding:
 
 def _check_connections(connection: Connection) -> Finding:
     """Report how close the server is to ``max_connections``."""
-    max_connections, used = (
-        int(_read_setting(connection, "max_connections")),
-        scalar(connection.rows("count_connections")),
-    )
+    max_connections = int(_read_setting(connection, "max_connections"))
+    used = scalar(connection.rows("count_connections"))
     if max_connections - used < _MIN_FREE_CONNECTIONS:
         advice = "raise max_connections, or use a connection pooler"
         return Finding("connections", "note", f"{used} of {max_connections} are in use; {advice}")

@@ -51,14 +51,20 @@ def unfinished_indexes(connection: Connection, address: Address) -> dict[str, li
     """
     schema = f'"{address.schema}"'
     validity_by_index = dict(connection.rows(_INDEXES, (schema, migrations.SCHEMA_VERSION)))
+    if not validity_by_index:
+        return {}
     drop_prefix = f"DROP INDEX CONCURRENTLY IF EXISTS {schema}."
-    # A failed concurrent build leaves an invalid index behind, so each build begins with a drop. The replaced indexes
-    # come last, because queries rely on them until the new ones exist.
-    return {
-        name: [drop_prefix + name, f"CREATE INDEX CONCURRENTLY {name} {definition.replace('{schema}', schema)}"]
-        for name, definition in migrations.CREATE_INDEX.findall("\n".join(migrations.MIGRATIONS.values()))
-        if validity_by_index and not validity_by_index.get(name)
-    } | {name: [drop_prefix + name] for name in validity_by_index if migrations.REPLACED_INDEX_MARKER in name}
+    statements_by_index: dict[str, list[str]] = {}
+    for name, definition in migrations.CREATE_INDEX.findall("\n".join(migrations.MIGRATIONS.values())):
+        if not validity_by_index.get(name):  # missing or invalid
+            create = f"CREATE INDEX CONCURRENTLY {name} {definition.replace('{schema}', schema)}"
+            # A failed concurrent build leaves an invalid index behind, so each build begins with a drop.
+            statements_by_index[name] = [drop_prefix + name, create]
+    # The replaced indexes come last, because queries rely on them until the new ones exist.
+    for name in validity_by_index:
+        if migrations.REPLACED_INDEX_MARKER in name:
+            statements_by_index[name] = [drop_prefix + name]
+    return statements_by_index
 
 
 class IndexBuilder:
@@ -105,7 +111,9 @@ class IndexBuilder:
             ):
                 if names := unfinished_indexes(self._connection, self._address):
                     notify(f"building the indexes {', '.join(names)}; each waits for all older transactions")
-                while names and not self._closed.is_set() and not self._try_to_build(self._connection):
+                while names and not self._closed.is_set():
+                    if self._try_to_build(self._connection):
+                        break
                     self._closed.wait(_POLL_S)
         except EngineError as error:
             reason = str(error.__cause__ or error).partition("\n")[0]
@@ -119,7 +127,8 @@ class IndexBuilder:
         """
         with closing(Connection(self._address, self._queries)) as lock_connection:
             lock_connection.begin_long()  # Behind a pooler, only a transaction can hold a lock.
-            if may_build := lock_connection.execute(_TRY_BUILD_LOCK, (f'"{self._address.schema}"',)).rows == [(True,)]:
+            may_build = lock_connection.execute(_TRY_BUILD_LOCK, (f'"{self._address.schema}"',)).rows == [(True,)]
+            if may_build:
                 # This releases the previous statement's snapshot, which the build would otherwise wait for.
                 lock_connection.run_script("SELECT")
                 if not connection.is_pooled:

@@ -4,6 +4,10 @@ Each version has a script in ``sql/``, and the table ``migrations`` records the 
 calls `migrate` when it opens, and an advisory lock keeps two processes from applying the same scripts. An upgrade must
 not stall the other processes for long. So it waits only briefly for table locks and tries again, and it leaves new
 indexes to `indexes.py`, which builds them concurrently.
+
+To change the schema, add ``sql/version_N.sql``, list it in `MIGRATIONS` and `OLDEST`, and raise `SCHEMA_VERSION` to N.
+Never edit a released script. The patterns below find statements by their spelling, so begin each statement on a new
+line and write names as ``{schema}.name``. A new table must also be added to `_TABLES` in `_postgres/queries.py`.
 """
 
 from __future__ import annotations
@@ -179,10 +183,8 @@ def _plan_upgrade(connection: Connection, address: Address, version: int) -> lis
         script += f"INSERT INTO {{schema}}.migrations (version, oldest) VALUES ({number}, {OLDEST[number]});"  # noqa: S608
     if version == 0:
         return [_UpgradeTransaction([], script)]
-    existing_tables, column_transactions = (
-        [name for (name,) in connection.execute(_TABLES, (f'"{address.schema}"', "r|v")).rows],
-        [],
-    )
+    existing_tables = [name for (name,) in connection.execute(_TABLES, (f'"{address.schema}"', "r|v")).rows]
+    column_transactions = []
     for table in (name for name in _SEPARATELY_LOCKED_TABLES if name in existing_tables):
         add_column_pattern = re.compile(rf"^ALTER TABLE \{{schema\}}\.{table} ADD COLUMN [^;]+;", re.MULTILINE)
         if add_columns := "".join(add_column_pattern.findall(script)):
@@ -218,7 +220,8 @@ def _lock_tables(connection: Connection, address: Address, tables: list[str], de
         # Sessions that merely queued behind us finish during this pause. Only those that still hold a lock afterward
         # are reported.
         stand_still(_RETRY_DELAY_S)
-        pids = ", ".join(sorted(pid for pid, _ in holders & set(connection.execute(_LOCK_HOLDERS, arguments).rows)))
+        lasting_holders = holders & set(connection.execute(_LOCK_HOLDERS, arguments).rows)
+        pids = ", ".join(sorted(pid for pid, _ in lasting_holders))
         cause = f"open transactions on {name} (backend pid {pids})" if pids else f"constant traffic on {name}"
         if monotonic_s() >= deadline:
             advice = "end them or wait for them" if pids else "stop some workers"
@@ -236,17 +239,20 @@ def _try_lock_tables(connection: Connection, address: Address, names: list[str])
     """
     for mode, timeout_s in (("SHARE UPDATE", _VACUUM_TIMEOUT_S), ("ACCESS", _LOCK_TIMEOUT_S)):
         deadline = monotonic_s() + timeout_s
-        for name in (relation for relation in names if mode == "ACCESS" or not relation.endswith("_view")):
-            lock = f'LOCK "{address.schema}".{name} IN {mode} EXCLUSIVE MODE'
-            # LOCK on a view would also lock its tables. This ALTER changes nothing, and locks only the view.
-            if name.endswith("_view"):
+        is_exclusive = mode == "ACCESS"
+        for name in names:
+            if not name.endswith("_view"):
+                lock = f'LOCK "{address.schema}".{name} IN {mode} EXCLUSIVE MODE'
+            elif is_exclusive:
+                # LOCK on a view would also lock its tables. This ALTER changes nothing, and locks only the view.
                 lock = f'ALTER VIEW "{address.schema}".{name} SET SCHEMA "{address.schema}"'
+            else:
+                continue  # Views are not vacuumed.
+            timeout_ms = max(1, int(1_000 * (deadline - monotonic_s())))  # 0 would mean no timeout
             try:
-                connection.run_script(
-                    f"SET LOCAL lock_timeout = {max(1, int(1_000 * (deadline - monotonic_s())))}; {lock}"
-                )
+                connection.run_script(f"SET LOCAL lock_timeout = {timeout_ms}; {lock}")
             except (errors.LockNotAvailable, errors.DeadlockDetected):
-                return name, mode == "ACCESS"
+                return name, is_exclusive
     return None
 
 
@@ -256,17 +262,23 @@ def _online_script(connection: Connection, number: int) -> str:
     ``CREATE INDEX`` statements are removed. An index that the script would drop is renamed instead, so that it stays in
     use until `indexes.py` has built its replacement.
     """
-    rename = "ALTER INDEX IF EXISTS {{schema}}.{0} RENAME TO {0}" + f"{REPLACED_INDEX_MARKER}{number};"
+
+    def rename_instead(drop: re.Match[str]) -> str:
+        names = re.findall(r"\.(\w+)", drop[1])  # from "{schema}.a, {schema}.b"
+        return "".join(
+            f"ALTER INDEX IF EXISTS {{schema}}.{name} RENAME TO {name}{REPLACED_INDEX_MARKER}{number};"
+            for name in names
+        )
+
     script = CREATE_INDEX.sub("", MIGRATIONS[number])
-    script = _DROP_INDEX.sub(lambda drop: "".join(map(rename.format, re.findall(r"\.(\w+)", drop[1]))), script)
+    script = _DROP_INDEX.sub(rename_instead, script)
     if number == 4 and not connection.rows("find_setting", ("moved-from",)):
         # These statements only repair rows that ``osp move`` copied from a file, and this schema has none.
         script = re.sub(r"(?m)^(WITH|UPDATE) [^;]+;", "", script)
     # Migrations after version 4 must find their rows by index, so plans that read whole tables are turned off for them.
-    return (
-        "".join(f"SET LOCAL enable_{plan_type} = {number <= 4};" for plan_type in ("seqscan", "hashjoin", "mergejoin"))
-        + script
-    )
+    may_scan = number <= 4
+    settings = "".join(f"SET LOCAL enable_{plan} = {may_scan};" for plan in ("seqscan", "hashjoin", "mergejoin"))
+    return settings + script
 
 
 def migrate_and_grant(url: str, roles: Sequence[str]) -> int:

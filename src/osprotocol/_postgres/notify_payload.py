@@ -98,6 +98,7 @@ class NotifyPayload:
         """
         common_fields = (self.due_at, self.has_deleted, self.has_worker_changes)
         runs = [*self.first_event_by_run.items()]
+        # A payload without runs still needs one text.
         for start in range(0, max(1, len(runs)), _MAX_RUNS_PER_TEXT):
             entries: list[tuple[int, object]] = [*runs[start : start + _MAX_RUNS_PER_TEXT]]
             if entries and 0 < len(self.lane_checksums) <= _MAX_LANES:
@@ -105,7 +106,8 @@ class NotifyPayload:
                 # Receivers make a dict of the pairs, in which the real pair replaces this one.
                 first_key, _ = entries[0]
                 entries.insert(0, (first_key, [*self.lane_checksums]))
-            yield encode([0 if start else self.ready_count, *common_fields, entries])
+            ready_count = self.ready_count if start == 0 else 0
+            yield encode([ready_count, *common_fields, entries])
 
 
 def parse_payloads(texts: Iterable[str]) -> NotifyPayload:
@@ -113,7 +115,7 @@ def parse_payloads(texts: Iterable[str]) -> NotifyPayload:
     merged = NotifyPayload()
     for text in texts:
         ready, due_at, has_deleted, has_worker_changes, runs = decode(text)
-        # Release 62416b8 sends only whether any run is ready, instead of a count.
+        # Late 0.1 (62416b8) sends only whether any run is ready, instead of a count.
         ready = len(runs) if ready is True else int(ready)
         # `NotifyPayload.texts` may have put the checksums of the lanes into the first pair.
         _, first_value = runs[0] if runs else (None, None)

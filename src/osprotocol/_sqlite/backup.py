@@ -20,6 +20,7 @@ from osprotocol._sqlite.queries import QUERIES
 from osprotocol._store.restore import mark_as_backup
 from osprotocol.errors import ReadOnlyError
 
+_PAGES_PER_BATCH = 1_000
 ReadLock = Callable[[], AbstractContextManager[None]]
 """Returns a context manager that protects a read from being overwritten, normally `FileLocks.reading`."""
 
@@ -78,7 +79,7 @@ def copy_into(destination: apsw.Connection, path: Path, read_lock: ReadLock = co
         try:
             while not copying.done:
                 with read_lock():
-                    copying.step(1_000)
+                    copying.step(_PAGES_PER_BATCH)
         finally:
             with contextlib.suppress(apsw.Error):  # it would repeat the error that a step has raised
                 copying.finish()

@@ -2,7 +2,7 @@
 
 Durability and the ownership of runs depend on working file locks, a write-ahead log and certain connection settings. So
 the checks here reject systems and locations that cannot provide them, and `open_connection` applies the settings.
-`Store` calls these functions when it opens a file, as do tools that work on the file directly.
+`SqliteStore` calls these functions when it opens a file, as do tools that work on the file directly.
 
 To change the schema, edit ``sql/runs.sql`` or ``sql/books.sql`` (the tables of the server's services), add
 ``sql/version_N.sql`` with the same change for existing files, and raise `SCHEMA_VERSION` to N.
@@ -55,7 +55,9 @@ BUSY_TIMEOUT_MS = 10_000
 LOOP_BUSY_TIMEOUT_MS = 10
 """How long to wait for such a lock on the event loop, where the wait blocks all other tasks."""
 _RETRY_DELAY_S = 0.001
+"""The pause between two tries of `_enable_wal`."""
 _BUSY_FILE_RETRIES, _BUSY_FILE_PAUSE_S = 40, 0.05
+"""How often `retry_while_busy` tries again, and how long it pauses in between."""
 _MIN_FREE_BYTES = 65_536
 """With less free space than this, an I/O error is reported as a full disk."""
 _NETWORK_FILESYSTEMS = (
@@ -434,10 +436,11 @@ def migrate(connection: apsw.Connection, path: Path, prepare: Callable[[int], No
                 _check_older_workers(path)
             if prepare is not None and 0 < version < SCHEMA_VERSION:
                 prepare(version)
-            for number in range(version + 1, SCHEMA_VERSION + 1) if version else ():
-                connection.execute(MIGRATIONS[number])
-            if version == 0:
+            if version == 0:  # a new file
                 connection.execute(SCHEMA)
+            else:
+                for number in range(version + 1, SCHEMA_VERSION + 1):
+                    connection.execute(MIGRATIONS[number])
             connection.execute(f"PRAGMA application_id = {_APPLICATION_ID}; PRAGMA user_version = {SCHEMA_VERSION}")
             connection.execute("COMMIT")
         finally:

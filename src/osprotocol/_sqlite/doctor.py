@@ -6,7 +6,7 @@ version, and they never migrate it. Problems are reported as findings, not raise
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import apsw
@@ -46,12 +46,11 @@ def examine(path: Path) -> Iterator[Finding]:
     yield from _examine_contents(path)
 
 
-def _run_check(check: str, good_message: str, function: object) -> Finding:
+def _run_check(check: str, good_message: str, function: Callable[[], str | None]) -> Finding:
     """Call a check function, and return its outcome as a finding under the name `check`.
 
     The finding is bad if the function raises `EngineError`, a note if it returns a warning, and otherwise good.
     """
-    assert callable(function), "a check is a function"
     try:
         warning = function()
     except EngineError as error:

@@ -39,7 +39,7 @@ class _InotifyWatcher:
             raise OSError(ctypes.get_errno(), "inotify_add_watch")
 
     def report_writes(self, is_on: bool) -> bool:
-        events = _IN_CLOSE_WRITE | _IN_MODIFY * is_on
+        events = _IN_CLOSE_WRITE | (_IN_MODIFY if is_on else 0)
         return bool(self._libc.inotify_add_watch(self._descriptor, self._path, events) >= 0)
 
     def fileno(self) -> int:
@@ -73,11 +73,12 @@ class _KqueueWatcher:
 
     def report_writes(self, is_on: bool) -> bool:
         module: Any = select
+        writes = module.KQ_NOTE_WRITE | module.KQ_NOTE_EXTEND
         event = module.kevent(
             self._file,
             filter=module.KQ_FILTER_VNODE,
             flags=module.KQ_EV_ADD | module.KQ_EV_CLEAR,
-            fflags=module.KQ_NOTE_ATTRIB | (module.KQ_NOTE_WRITE | module.KQ_NOTE_EXTEND) * is_on,
+            fflags=module.KQ_NOTE_ATTRIB | (writes if is_on else 0),
         )
         self._queue.control([event], 0)
         return True

@@ -50,7 +50,7 @@ While they are held, no process overwrites pages that a reader may need. See sql
 _SQLITE_SHM_IN_USE_RANGE: Final = 128, 1
 """The range in the shared-memory file whose lock shows that the file is in use, so that SQLite does not reset it."""
 _WRITE_LOCK_BYTE: Final = 1 << 62
-"""The byte of the database file that is our write lock. Worker N locks byte ``_WRITING + N`` while it is alive."""
+"""The byte of the database file that is our write lock. Worker N locks the Nth byte after it while it is alive."""
 _PRESENCE_BYTE: Final = _WRITE_LOCK_BYTE - 1
 """The byte of the database file on which each process that understands `signal_commit` holds a shared lock."""
 _SQLITE_WRITE_LOCK_BYTE: Final = 120
@@ -327,6 +327,7 @@ def _touch(path: str) -> None:
 @lru_cache
 def _pack_flock(kind: int, start: int, length: int) -> bytes:
     """Return the ``struct flock`` for a byte range. `kind` is F_RDLCK, F_WRLCK or F_UNLCK."""
+    # The 0 is the pid, which must be zero for an OFD lock.
     fields = (start, length, 0, kind, os.SEEK_SET) if _IS_MAC else (kind, os.SEEK_SET, start, length, 0)
     return _FLOCK.pack(*fields)
 
@@ -334,7 +335,8 @@ def _pack_flock(kind: int, start: int, length: int) -> bytes:
 def _is_taken(descriptor: int, byte: int) -> bool:
     """Return whether a byte is locked other than through this descriptor, without locking it."""
     flock = _FLOCK.unpack(fcntl.fcntl(descriptor, _F_OFD_GETLK, _pack_flock(fcntl.F_WRLCK, byte, 1)))
-    return bool(flock[3 if _IS_MAC else 0] != fcntl.F_UNLCK)
+    kind = flock[3 if _IS_MAC else 0]  # its position is as in `_pack_flock`
+    return bool(kind != fcntl.F_UNLCK)
 
 
 def _lock(descriptor: int, kind: int, start: int, length: int = 1) -> bool:

@@ -114,15 +114,14 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
     has_unchecked_crash = any(crash.ended_waits and not crash.is_excused(workflow) for crash in crash_replay.crashes)
     stops_if_killed = replay.problem is None and (has_unchecked_crash or bool(crash_replay.differences))
     replaces_request = any(replay.history.recorded[position].kind == "request" for position in replay.matcher.replaced)
-    distinct_differences = tuple(
-        {difference.edit or difference.remedy: difference for difference in replay.differences}.values()
-    )
+    # One edit may cause many differences. The last of them stands for all.
+    difference_by_edit = {difference.edit or difference.remedy: difference for difference in replay.differences}
     return ReplayResult(
         state.id,
         state.workflow,
-        replay.problem,
-        replay.difference,
-        replaces_request,
-        distinct_differences,
-        stops_if_killed,
+        problem=replay.problem,
+        difference=replay.difference,
+        replaces_request=replaces_request,
+        differences=tuple(difference_by_edit.values()),
+        stops_if_killed=stops_if_killed,
     )

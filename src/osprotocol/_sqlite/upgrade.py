@@ -46,7 +46,9 @@ def upgrade(connection: apsw.Connection, path: Path, locks: FileLocks) -> None:
         EngineError: a worker of an older osprotocol is using the file.
     """
     file = Path(locks.path)
-    old_version, copy = 0, None
+    # `prepare` sets these, and is called only if this process upgrades the file.
+    old_version = 0
+    copy: Path | None = None
 
     def prepare(version: int) -> None:
         nonlocal old_version, copy

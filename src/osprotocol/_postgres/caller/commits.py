@@ -40,10 +40,11 @@ class CallerCommitWatcher:
         self, connect: Callable[[], Connection], borrow: Callable[[Callable[[Connection], bool]], object], channel: str
     ) -> None:
         self._connect, self._borrow, self._channel = connect, borrow, channel
+        # The condition guards changes to the next four attributes. Only the thread removes transactions.
         self._condition = threading.Condition()
         self._runs_by_transaction: dict[int, list[RunState]] = {}
         self._thread: threading.Thread | None = None
-        self._added_at = 0.0
+        self._added_at = 0.0  # when the newest transaction was added, on the monotonic clock
         self._closing = False
         self._errors = ErrorLog()
 
@@ -63,15 +64,18 @@ class CallerCommitWatcher:
     def close(self) -> None:
         """Poll one last time, and wait for the thread to end."""
         with self._condition:
-            self._closing, thread = True, self._thread
+            self._closing = True
+            thread = self._thread
             self._condition.notify()
         if thread is not None:
             thread.join()
 
     def _run(self) -> None:
         """Poll on the background thread until it has been idle for a while, or `close` is called."""
-        connection, is_last = None, False
+        connection: Connection | None = None
+        is_last = False
         while not is_last and self._wait():
+            # The flag is read first, so that a whole poll follows `close`.
             is_last = self._closing
             try:
                 if connection is None and self._borrow(self._notify_committed):
@@ -120,8 +124,10 @@ class CallerCommitWatcher:
             }
         payload = NotifyPayload()
         # A run that was rolled back, perhaps only to a savepoint, has no events and so is left out.
-        for key, _ in connection.rows("latest_events", (bigint_array(list(run_by_key)),)) if ended_transactions else ():
-            payload.add_changed_run(run_by_key[key], 1)
+        if ended_transactions:
+            for key, _ in connection.rows("latest_events", (bigint_array(list(run_by_key)),)):
+                payload.add_changed_run(run_by_key[key], first_event=1)
         if payload.first_event_by_run:
+            # The query ``ring`` sends the notifications.
             connection.rows("ring", (self._channel, list(payload.texts())))
         return True

@@ -49,6 +49,7 @@ def query_on(connection: Any, schema: str) -> Query:
 
     async def query(query_name: str, values: Mapping[str, str]) -> Any:
         sql = _SQL[query_name].replace("{schema}", f'"{schema}"')
+        # The queries write a parameter as {name}. Replace that with the driver's placeholder.
         for name in values:
             sql = sql.replace(f"{{{name}}}", f":{name}" if is_sqlalchemy else f"%({name})s")
         return await call_as_caller(partial(execute_on, connection, sql, values))
@@ -134,6 +135,7 @@ def _discard_results(pgconn: psycopg.pq.abc.PGconn) -> bool:
             pgconn.get_result()
             continue
         poller = select.poll()
+        # `flush` returns true while a part of the statement is still unsent.
         poller.register(pgconn.socket, select.POLLIN | (select.POLLOUT if pgconn.flush() else 0))
         if not poller.poll(1_000 * _INTERRUPT_TIMEOUT_S):
             return False
@@ -159,8 +161,9 @@ async def can_store_on(connection: Any, schema: str, readers: ReaderPool) -> boo
 async def store_start(query: Query, decision: Decision, commits: CallerCommitWatcher) -> RunState | None:
     """Insert the run and events of a decided start, and have the workers notified after the caller has committed.
 
-    Returns the state of the run. If a run with the same id exists, nothing is inserted, and the returned state has that
-    run's key and input digest. Returns None if only the key is taken, so that the start must be repeated with another.
+    Returns:
+        The state of the new run. If a run with the same id exists, nothing is inserted, and the state has that run's
+        key and input digest. None means that only the key is taken, so the start must be repeated with another.
     """
     state = decision.state
     events = [(state.key, *event, checksum(state.key, event)) for event in decision.events]

@@ -32,6 +32,9 @@ EXITING: Final = -1
 _EXIT_GRACE_S: Final = 1.0
 """How long an `EXITING` worker still counts as alive, so that its process has time to exit."""
 _SILENT_S_BY_COUNT: Final = {GONE: 0.0, EXITING: _EXIT_GRACE_S}
+"""What takes the place of `SILENT_S` for the special values of a counter."""
+_MAX_GAP_S: Final = 2 * HEARTBEAT_INTERVAL_S + 1.0
+"""If two observations are further apart than this, the time between them does not count as silence."""
 
 
 class _WorkerRow(NamedTuple):
@@ -90,6 +93,7 @@ class Heartbeat:
         self._beating: set[int] = set()
         self._summaries: list[_WorkerSummary] = []
         self.revision = 0
+        # When the counters were last read, on the monotonic clock; at first, long ago.
         self._observed_at = -SILENT_S
         self.last_sent_at = monotonic_s()
         self.on_leaving: Callable[[], None] = lambda: None
@@ -117,9 +121,11 @@ class Heartbeat:
         with self._lock:
             if worker in self._own_workers:
                 return True
-            # A worker that has not been observed yet may have just joined, so it counts as alive.
-            count, unchanged_since_s = self._observation_by_worker.get(worker, (1, self._observed_at))
-            return self._observed_at - unchanged_since_s < _SILENT_S_BY_COUNT.get(count, SILENT_S)
+            observation = self._observation_by_worker.get(worker)
+            if observation is None:
+                return True  # The worker may have just joined.
+            silent_s = self._observed_at - observation.since_s
+            return silent_s < _SILENT_S_BY_COUNT.get(observation.beats, SILENT_S)
 
     def is_surely_alive(self, worker: int) -> bool:
         """Return whether the worker belongs to this process, or sent a heartbeat between the last two observations."""
@@ -152,6 +158,7 @@ class Heartbeat:
         self._replication.record_standby(connection, has_standby)
         if isinstance(clock, ServerClock):
             clock.correct(sent_at, server_time, clock.local_now())
+        # The last four columns describe a worker. They are null if there is no worker at all.
         workers = [
             _WorkerRow(key, count, seen_at, digest) for *_, key, count, seen_at, digest in rows if key is not None
         ]
@@ -163,12 +170,12 @@ class Heartbeat:
             if updated_count == len(own_workers):
                 # Not the current time, because the process may have been frozen since the query.
                 self.last_sent_at = started_at
-        descriptions = [
+        summaries = [
             _WorkerSummary(row.key, row.digest, is_responsive=silent_since(row.seen_at, None, clock.now()) is None)
             for row in workers
         ]
-        if has_orphans or descriptions != self._summaries or not all(self.is_alive(row.key) for row in workers):
-            self._summaries = descriptions
+        if has_orphans or summaries != self._summaries or not all(self.is_alive(row.key) for row in workers):
+            self._summaries = summaries
             self.revision += 1
         return bool(updated_count == len(own_workers))
 
@@ -176,7 +183,7 @@ class Heartbeat:
         """Record whose counters have changed since the last observation. The caller holds the lock."""
         now = monotonic_s()
         # After a gap in the observations, the silence of every worker is timed from the beginning.
-        has_gap = now - self._observed_at > 2 * HEARTBEAT_INTERVAL_S + 1.0
+        has_gap = now - self._observed_at > _MAX_GAP_S
         previous_observations = {} if has_gap else self._observation_by_worker
         self._observed_at = now
         self._observation_by_worker, self._beating = {}, set()

@@ -4,6 +4,9 @@ A notification is only a wakeup; the store reads the changes themselves from the
 commit, because the server would then sync commits one at a time. Where notifications cannot be received, as behind a
 pooler, the thread polls instead. It also sends the heartbeats and advances the `Watermark`, all on a connection of its
 own. While nothing in the process works or waits, the listener rests: it closes its connection and sleeps.
+
+A *scan* searches the end of the journal for changes whose notifications were missed; `follower.py` does the reading.
+The *watermark* is the event id up to which all commits are visible (`_postgres/reads/watermark.py`).
 """
 
 from __future__ import annotations
@@ -98,7 +101,7 @@ class NotificationListener:
         self._may_lag = may_lag
         self._own_backends = own_backends
         self.is_resting = True
-        self._awake_until = 0.0
+        self._awake_until = 0.0  # The listener does not rest before this time.
         self._connect = connect
         self._channel = channel
         self._may_listen = may_listen
@@ -180,9 +183,8 @@ class NotificationListener:
             except Exception as error:  # noqa: BLE001 - without this thread, other processes reap the worker
                 if is_last:
                     break
-                failure = (
-                    translate_error(error, self._address.display_url) if isinstance(error, psycopg.Error) else error
-                )
+                is_from_driver = isinstance(error, psycopg.Error)
+                failure = translate_error(error, self._address.display_url) if is_from_driver else error
                 self._errors.report("no notifications from other processes, trying again", failure)
                 if self._connection is not None:
                     self._connection.close()
@@ -192,20 +194,22 @@ class NotificationListener:
         if self._connection is not None:
             self._connection.close()
 
-    def _may_rest(self) -> bool:
-        """Return whether nothing needs the listener. The caller must assign the result to `is_resting`."""
+    def _update_resting(self) -> None:
+        """Set `is_resting` to whether nothing needs the listener."""
         if monotonic_s() < self._awake_until or self._unsent is not None or self._heartbeat.is_leaving:
-            return False
+            self.is_resting = False
+            return
+        was_resting = self.is_resting
         # The flag is set before `is_needed` is called, so that a need that arises right now wakes the thread.
-        was_resting, self.is_resting = self.is_resting, True
+        self.is_resting = True
         if not was_resting and self._is_needed():
             self._awake_until = monotonic_s() + _LINGER_S
-        return monotonic_s() >= self._awake_until
+        self.is_resting = monotonic_s() >= self._awake_until
 
     def _run_once(self) -> None:
         """Do whatever is due, and then wait for notifications until the next thing is due. Or rest for a while."""
         connection = self._connection
-        self.is_resting = self._may_rest()
+        self._update_resting()
         if self.is_resting:
             if connection is not None:
                 connection.close()
@@ -216,7 +220,7 @@ class NotificationListener:
         if connection is None or connection.is_lost:
             connection = self._open()
         now = monotonic_s()
-        heartbeat, watermark = self._heartbeat, self._watermark
+        heartbeat = self._heartbeat
         if now - self._beat_at >= HEARTBEAT_INTERVAL_S or heartbeat.is_leaving:
             self._beat_at = now
             if heartbeat.is_leaving:
@@ -225,19 +229,24 @@ class NotificationListener:
         self._send_due(connection, now)
         if now - self._polled_at >= self._poll_every_s:
             self._polled_at = now
-            self._on_changes(connection, None, not self._is_listening)
-        if not watermark.is_behind:
+            is_polling = not self._is_listening
+            self._on_changes(connection, None, is_polling)
+        if not self._watermark.is_behind:
             self._watermark_interval_s = _WATERMARK_INTERVAL_S
         elif now - self._watermark_checked_at >= self._watermark_interval_s:
-            previous_event, self._watermark_checked_at = watermark.event_id, now
-            has_moved = watermark.advance(connection) != previous_event
-            self._watermark_interval_s = (
-                _WATERMARK_INTERVAL_S if has_moved else min(2 * self._watermark_interval_s, _POLL_EVERY_S)
-            )
-            if has_moved:
-                self._on_readable()
+            self._advance_watermark(connection, now)
         # This comes last, because any statement takes notifications off the socket, and the wait would then miss them.
         self._receive(connection)
+
+    def _advance_watermark(self, connection: Connection, now: float) -> None:
+        """Try to advance the watermark. If it does not move, wait twice as long before the next try."""
+        previous_event = self._watermark.event_id
+        self._watermark_checked_at = now
+        if self._watermark.advance(connection) != previous_event:
+            self._watermark_interval_s = _WATERMARK_INTERVAL_S
+            self._on_readable()
+        else:
+            self._watermark_interval_s = min(2 * self._watermark_interval_s, _POLL_EVERY_S)
 
     def _receive(self, connection: Connection) -> None:
         """Wait for notifications until something else is due, and handle them."""

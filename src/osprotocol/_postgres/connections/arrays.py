@@ -77,6 +77,8 @@ def encode_row(row: Sequence[Any], are_numbers: Sequence[bool]) -> list[bytes | 
 
     `are_numbers` says for each value whether it is a ``bigint`` or a ``text``.
     """
+    # None is NULL, a number is 8 big-endian bytes, and a text is UTF-8. This is one comprehension for speed, because
+    # most commits come through here.
     return [
         None
         if value is None

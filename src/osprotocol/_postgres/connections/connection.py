@@ -73,8 +73,8 @@ _IDENTIFY_SESSION = f"""
 SELECT pg_backend_pid(), {_SERVER_START_TIME}, pg_is_in_recovery(),
        current_setting('default_transaction_read_only')::boolean
 """
-"""Returns the backend pid, the server's identity, whether it is a standby, and whether sessions default to read-
-only."""
+"""Returns the backend pid, the server's identity, whether it is a standby, and whether sessions default to
+read-only."""
 CANCEL_ERRORS = (errors.QueryCanceled, errors.LockNotAvailable)
 """The errors from ``statement_timeout``, ``lock_timeout`` and ``pg_cancel_backend``. The transaction had no effect."""
 _STANDBY_WAIT = "SyncRepWaitForLSN"
@@ -147,8 +147,11 @@ class Connection:
         # The deferred statements, which may include BEGIN. They are sent ahead of the next statement.
         self._deferred: list[DumpedStatement] = []
         self._deferred_bytes = 0
-        self._keeps_plans = self._waits_for_standby = False
-        self.replans, self._waited_s, self._table_sizes = False, 0.0, ""
+        self._keeps_plans = False
+        self._waits_for_standby = False  # True inside `wait_for_standby`, so that its own queries do not call it again
+        self.replans = False
+        self._waited_s = 0.0  # the time spent waiting for the server since the last check of the tables' growth
+        self._table_sizes = ""  # what ``replan_if_grown`` returned at that check, and gets at the next
         self.session = _connect(address, url or address.url)
         # Behind a pooler, the SQL that makes a transaction fail if it has reached another server.
         self._server_check = ""
@@ -259,7 +262,8 @@ class Connection:
         The last `optional` statements may fail without an error being raised. Their results are then missing.
         """
         dumped = [self._pipeline.dump(statement) for statement in statements]
-        deferred, self._deferred, self._deferred_bytes = self._deferred, [], 0
+        deferred, self._deferred = self._deferred, []
+        self._deferred_bytes = 0
         checks_growth = self.replans and self._waited_s >= _GROWTH_CHECK_S and not self.in_transaction
         if checks_growth:
             deferred.append(self._pipeline.dump(self.statement("replan_if_grown", self._table_sizes)))
@@ -270,13 +274,16 @@ class Connection:
             self._waited_s += monotonic_s() - self.waiting_since
             self.waiting_since = inf
         if checks_growth and error is None:
-            self._waited_s, [(self._table_sizes,)] = 0.0, results[len(deferred) - 1].rows
+            growth_check = results[len(deferred) - 1]
+            self._waited_s = 0.0
+            [(self._table_sizes,)] = growth_check.rows
         if isinstance(error, errors.UndefinedObject) and _SERVER_CHANGED_SETTING in str(error):
             self.close()
             raise psycopg.OperationalError("the pooler leads to another server now")
         # The commit is visible, but its wait for the standby was cancelled. Wait again before reporting success.
         if _STANDBY_WAIT in self._warning_sources and not self._waits_for_standby:
             self.wait_for_standby()
+        # The results end before the statement that failed, so their number shows whether that one was optional.
         if error is not None and len(results) < len(deferred) + len(statements) - optional:
             raise error
         return results[len(deferred) :]
@@ -328,12 +335,12 @@ class Connection:
             self.end("COMMIT")
             return None, False
         self.begin()
-        committing, optional_statements = (
-            [_COMMIT] if statement is None else [statement, _COMMIT],
-            [] if after_commit is None else [after_commit],
-        )
+        committing = [_COMMIT] if statement is None else [statement, _COMMIT]
+        optional_statements = [] if after_commit is None else [after_commit]
         results = self._exchange([*committing, *optional_statements], optional=len(optional_statements))
-        return None if statement is None else results[0], len(results) > len(committing)
+        result = None if statement is None else results[0]
+        has_after_commit_succeeded = len(results) > len(committing)
+        return result, has_after_commit_succeeded
 
     def run_script(self, sql: str) -> None:
         """Execute SQL that may have several statements, and has no parameters."""
@@ -347,7 +354,7 @@ class Connection:
     def _begin_statements(self, mode: str, settings: dict[str, str]) -> list[DumpedStatement]:
         """Return the statements that begin a transaction with an isolation mode and additional settings.
 
-        Behind a pooler, they also apply the `REQUIRED_SETTINGS` settings and check that the server is still the same.
+        Behind a pooler, they also apply the `REQUIRED_SETTINGS` and check that the server is still the same.
         """
         local_settings = REQUIRED_SETTINGS | settings if self.is_pooled else settings
         if mode == self._mode and not local_settings:

@@ -76,12 +76,13 @@ class Failover:
         self._on_new_server = on_new_server
         # The `Connection.server` of the newest connection.
         self._server: str | None = None
+        # Makes other new connections wait until `on_new_server` has returned, and guards `_server`.
         self._switch_lock = threading.Lock()
         self._connect = connect
         self._is_behind = is_behind
         # Since when new connections have led to a server that is behind; infinity if the last one did not.
         self._behind_since = inf
-        self._lock = threading.Lock()
+        self._lock = threading.Lock()  # guards the replacement of `_connections`, which is never changed in place
         self._connections: list[Connection] = []
         # When to stop waiting for the server, because the store is closing.
         self._close_deadline = inf
@@ -106,7 +107,8 @@ class Failover:
             if other.server != connection.server:
                 other.abort()
         with self._switch_lock, translating_errors(connection.display_url):
-            if not is_current or self._server not in (None, connection.server):
+            has_server_changed = self._server not in (None, connection.server)
+            if not is_current or has_server_changed:
                 self._on_new_server(connection)
             self._server = connection.server
         return connection

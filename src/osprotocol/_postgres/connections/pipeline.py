@@ -61,7 +61,8 @@ class Pipeline:
     def __init__(self, session: psycopg.Connection[Any]) -> None:
         self._pgconn = session.pgconn
         self._converter = Transformer(session)
-        # The name of each prepared statement. None marks a statement that is prepared when it is next sent.
+        # The name of each prepared statement. A statement that was sent once has None, and is prepared when it is next
+        # sent. A statement that is missing has not been sent, or is not to be prepared.
         self._prepared_names: dict[_StatementKey, bytes | None] = {}
         self._prepared_count = 0
         self.prepares = self.is_rolling_back = False
@@ -82,7 +83,7 @@ class Pipeline:
             # the rollback must finish first.
             if not self.prepares:
                 self._finish_rollback()
-            expected = [response for statement in statements for response in self._send(*statement)]
+            expected = [entry for statement in statements for entry in self._send(*statement)]
             pgconn.pipeline_sync()
             self._finish_rollback()
             responses = self._receive()
@@ -92,13 +93,16 @@ class Pipeline:
             pgconn.finish()
             raise
         results: list[StatementResult] = []
-        for index, (prepared, form) in enumerate(zip(expected, responses, strict=False)):
-            if form.status not in (_TUPLES_OK, _COMMAND_OK):
+        # `prepared_key` is None for a statement's result, and otherwise names the statement that was prepared.
+        for index, (prepared_key, response) in enumerate(zip(expected, responses, strict=False)):
+            if response.status not in (_TUPLES_OK, _COMMAND_OK):
                 # The server has skipped the remaining statements, so those that were to be prepared are not.
-                self._prepared_names |= dict.fromkeys(filter(None, expected[index:]))
-                return results, errors.error_from_result(form)
-            if prepared is None:
-                results.append(self._load_result(form))
+                for key in expected[index:]:
+                    if key is not None:
+                        self._prepared_names[key] = None
+                return results, errors.error_from_result(response)
+            if prepared_key is None:
+                results.append(self._load_result(response))
         # An extra response is the error of the implicit commit, which counts as a failure of the last statement.
         if len(responses) > len(expected):
             return results[:-1], errors.error_from_result(responses[-1])
@@ -126,26 +130,27 @@ class Pipeline:
         return (statement.sql, converter.types or ()), values, converter.formats
 
     def _send(
-        self, form: _StatementKey, values: Sequence[Any], formats: Sequence[int] | None
+        self, key: _StatementKey, values: Sequence[Any], formats: Sequence[int] | None
     ) -> tuple[_StatementKey | None, ...]:
         """Queue a statement, preparing it first if it has been sent before.
 
-        Returns one entry for each response to expect: `form` for the response to a prepare, and None for the
+        Returns one entry for each response to expect: `key` for the response to a prepare, and None for the
         statement's result.
         """
-        name, values = self._prepared_names.get(form), list(values)  # psycopg 3.2 takes no other sequence
+        name = self._prepared_names.get(key)
+        values = list(values)  # psycopg 3.2 takes no other sequence
         if name is not None:
             self._pgconn.send_query_prepared(name, values, formats)
             return (None,)
-        sql, types = form
-        if form in self._prepared_names:
+        sql, types = key
+        if key in self._prepared_names:
             self._prepared_count += 1
-            name = self._prepared_names[form] = b"osp%d" % self._prepared_count
+            name = self._prepared_names[key] = b"osp%d" % self._prepared_count
             self._pgconn.send_prepare(name, sql.encode(), types or None)
             self._pgconn.send_query_prepared(name, values, formats)
-            return form, None
+            return key, None
         if self.prepares and len(self._prepared_names) < _MAX_PREPARED:
-            self._prepared_names[form] = None
+            self._prepared_names[key] = None
         self._pgconn.send_query_params(sql.encode(), values, types or None, formats)
         return (None,)
 
@@ -175,11 +180,9 @@ class Pipeline:
         except psycopg.OperationalError as lost:
             # A server that ends the session first sends an error with the reason, which is more useful.
             fatal_response = next((received for received in responses if received.status == _FATAL_ERROR), None)
-            raise (
-                lost
-                if fatal_response is None
-                else psycopg.OperationalError(str(errors.error_from_result(fatal_response)))
-            ) from None
+            if fatal_response is None:
+                raise lost from None
+            raise psycopg.OperationalError(str(errors.error_from_result(fatal_response))) from None
 
     def _load_result(self, response: pq.abc.PGresult) -> StatementResult:
         """Convert a successful response to a `StatementResult`."""

@@ -26,7 +26,8 @@ def rows_by_need(
     `send` executes a list of queries in one round trip, and returns the rows of each.
     """
     results: dict[Need, list[tuple[Any, ...]]] = {need: [] for need in needs}
-    groups: dict[object, list[Need]] = {}
+    # Reads that can be merged are grouped under their query. Any other read is a group of its own.
+    groups: dict[str | Need, list[Need]] = {}
     for need in results:
         query, arguments = need
         # A read can be merged only if its query is named, and its arguments fit into text and bigint arrays.
@@ -35,7 +36,8 @@ def rows_by_need(
             for argument in arguments
         )
         groups.setdefault(query if fits_array and query in QUERIES else need, []).append(need)
-    for group, rows in zip(groups.values(), send(list(map(_merge_group, groups.values()))), strict=True):
+    rows_of_groups = send([_merge_group(group) for group in groups.values()])
+    for group, rows in zip(groups.values(), rows_of_groups, strict=True):
         if len(group) == 1:
             results[group[0]] = rows
         else:
@@ -67,6 +69,7 @@ def _lateral_join_sql(query: str, width: int) -> str:
     each iteration keeps the query's own plan and order.
     """
     count = itertools.count(1)
+    # Replace the query's Nth placeholder, written ``?`` or ``?N``, with the column of its Nth array.
     inner = re.sub(r"\?(\d*)", lambda match: f"given.a{match[1] or next(count)}", QUERIES[query])
     names = ", ".join(f"a{number}" for number in range(1, width + 1))
     return (

@@ -4,6 +4,9 @@
 queries share a ``REPEATABLE READ`` transaction, and their rows can be fetched ahead and cached. A read is described by
 a `Need`, which is the name of a query with its arguments. The connection is opened on demand, and the store closes it
 when it is idle.
+
+`Reader` in `_store/reader.py` describes the overridden methods, and owns `is_shared`: while that is set, several reads
+are collected for one round trip, and a query raises `Unfetched` instead of being sent.
 """
 
 from __future__ import annotations
@@ -66,11 +69,11 @@ class PostgresReader(Reader):
         # `_has_read` says that the current snapshot block has already run a query.
         self._in_snapshot = self._has_read = False
         self._connection: Connection | None = None
-        # The watermark for the `_WATERMARK_QUERIES` queries of the current snapshot.
+        # The watermark for the `_WATERMARK_QUERIES` of the current snapshot.
         self._snapshot_watermark: int | None = None
-        self._in_use = threading.RLock()
+        self._in_use = threading.RLock()  # keeps `release_if_idle`, on another thread, from closing the connection
         self.used_at = 0.0
-        self._cache: dict[Need, list[tuple[Any, ...]]] = {}
+        self._cache: dict[Need, list[tuple[Any, ...]]] = {}  # rows of the current snapshot
 
     def _ensure_connected(self) -> Connection:
         """Return the connection, opening one if there is none or it was lost."""
@@ -113,7 +116,8 @@ class PostgresReader(Reader):
             try:
                 return self._query(needs)
             except psycopg.OperationalError:
-                if self._has_read or self._connection is None or not self._connection.is_lost:
+                was_lost = self._connection is not None and self._connection.is_lost
+                if self._has_read or not was_lost:
                     raise
                 return self._query(needs)
 
@@ -167,11 +171,14 @@ class PostgresReader(Reader):
         """
         self._check_usable()
         with self._in_use, translating_errors(self._display_url):
-            self._in_snapshot, self.needs_standby_wait, self._snapshot_watermark = True, False, None
+            self._in_snapshot = True
+            self.needs_standby_wait = False
+            self._snapshot_watermark = None
             try:
                 yield
             finally:
-                self._in_snapshot, self._has_read, self.used_at = False, False, monotonic_s()
+                self._in_snapshot = self._has_read = False
+                self.used_at = monotonic_s()
                 self._cache.clear()
                 if self._connection is not None:
                     self._connection.end_snapshot()

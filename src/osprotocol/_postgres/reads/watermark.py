@@ -4,6 +4,9 @@ Events get their ids from a sequence before they are committed, so a lower id ma
 example, if 7 and 9 are visible while the transaction with 8 is still open, a consumer that advanced its cursor to 9
 would never see 8. Consumers that read all events in order therefore stop at the watermark, which here is at most 7. The
 watermark is computed from a `Horizon`, a sample of the journal's end and of the transactions that are writing to it.
+
+Such a transaction is called a *writer*, and its *floor* is an id that is certainly below those of its events. The
+watermark is the lowest floor. A floor that is too low only delays consumers, whereas one that is too high loses events.
 """
 
 from __future__ import annotations
