@@ -14,7 +14,7 @@ from pydantic import BaseModel, Field, SecretStr
 
 from osprotocol import Context, step, workflow
 from osprotocol._foundation.limits import ARGUMENTS_BYTES, TITLE_CHARACTERS
-from osprotocol._runtime.calls.arguments import call_title, excerpt
+from osprotocol._runtime.calls.argument_display import call_title, excerpt
 from osprotocol._text.titles import Title
 from osprotocol._values.json import encode
 from osprotocol.errors import InvalidOptionError

@@ -20,7 +20,7 @@ from pydantic import (
     model_serializer,
 )
 
-from osprotocol._runtime.calls.arguments import call_title, excerpt, with_serialized
+from osprotocol._runtime.calls.argument_display import call_title, excerpt, with_serialized
 from osprotocol._text.titles import Title
 from osprotocol._values.json import decode
 from osprotocol._values.redaction import MASK

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 from pydantic import BaseModel, SecretStr
 
-from osprotocol._runtime.calls.arguments import Arguments, arguments_for_display, with_parameter_names
+from osprotocol._runtime.calls.argument_display import arguments_for_display, with_parameter_names
+from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.stored.fingerprints import Fingerprint
 
 

@@ -1,4 +1,4 @@
-"""Computes the digests of a call's arguments, compares them with a record's, and formats arguments for people.
+"""Computes the digests of a call's arguments, and compares them with a record's.
 
 The journal stores only digests. One covers all arguments. If they have several *parts*, each part also gets a short
 digest under its *path*: ``0.amount`` is a field of the first positional argument, and ``0.items[].price`` covers the
@@ -10,6 +10,8 @@ not. A false mismatch stops a replay, or makes a retry repeat the step; a false 
 result. Journals store these digests, so the digest of a given value must not change.
 
 The kind ``record`` means a model or dataclass here, and a *live* value is one that is not data, such as a client.
+
+Earlier releases digested some values differently. *Legacy* refers to 0.2.0, and *old* to 0.1.
 """
 
 from __future__ import annotations
@@ -18,9 +20,7 @@ from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from hashlib import sha256
-from inspect import Parameter
-from itertools import chain, compress, islice
-from math import isfinite
+from itertools import chain, compress
 from operator import not_
 from typing import Any, NamedTuple
 from zlib import crc32
@@ -28,41 +28,29 @@ from zlib import crc32
 from pydantic_core import to_json
 
 from osprotocol._foundation import limits
+from osprotocol._runtime.calls.argument_display import arguments_for_display, by_slot, follow_path
 from osprotocol._runtime.compat import old_digests
 from osprotocol._runtime.stored.fingerprints import ARGUMENTS_LENGTH, Fingerprint, pack_parts, unpack_parts
-from osprotocol._text.titles import Title
 from osprotocol._values.identity.bulk_content import BulkContentReader
-from osprotocol._values.identity.content import canonical_json, display_data
-from osprotocol._values.inspection.annotations import Annotations, parameters_of
+from osprotocol._values.identity.content import canonical_json
 from osprotocol._values.inspection.columns import MIN_BULK_ITEMS, NotColumnarError, flatten
 from osprotocol._values.inspection.kinds import LIVE_KINDS, SCALARS, fields_at_default, kind_of, parts_of
 from osprotocol._values.inspection.streams import is_single_use
-from osprotocol._values.inspection.traversal import classes_in
-from osprotocol._values.json import encode
-from osprotocol._values.redaction import MASK, is_declared_secret, mask_declared_secrets, redact
-from osprotocol._values.schemas.reader import branches_at
 from osprotocol._values.serialization.compiled_type import compiled_type
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
-from osprotocol._values.serialization.declared_secrets import mask_secrets, schema_with_secrets, secrets_of_type
-from osprotocol._values.serialization.excerpts import may_be_encrypted, serialized_form
 from osprotocol.errors import InvalidValueError
 
 _MAX_PARTS = 40
 """Arguments with more parts than this are compared only as a whole."""
 _COUNT_PATH = "their number"
 """The path of an extra part that holds the number of arguments. Its digest is stored, and messages show it."""
-_EXCERPT_LENGTHS = (512, 128, 32, 8, 0)
-"""The lengths to which `excerpt` cuts long strings and containers, one after another, until the excerpt fits."""
-_MIN_KEY_CHARACTERS = 64
-"""The keys in an excerpt are never cut to fewer characters than this."""
-_BY_KEYWORD = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
 
 
 class OldDigests(NamedTuple):
     """The digests that the two builds of release 0.1 gave a call's arguments. They are known by their commits."""
 
-    second_release: str  # 62416b8
-    first_release: str  # 376b92e
+    late_0_1: str  # 62416b8
+    early_0_1: str  # 376b92e
 
 
 class Arguments:
@@ -109,6 +97,8 @@ class Arguments:
         elif len(args) == 1:
             data = canonical_json(args[0])
         else:
+            # `to_json` is faster, and is used where it gives the same bytes. The star keeps ``f(1, 2)`` apart from
+            # ``f([1, 2])``.
             has_non_ascii_text = args and any(type(arg) is str and not arg.isascii() for arg in args)
             data = b"*" + (canonical_json(args) if has_non_ascii_text else to_json(args))
         self.digest = sha256(data).hexdigest()[:ARGUMENTS_LENGTH]
@@ -121,7 +111,7 @@ class Arguments:
         for _, live in content.live:
             if issubclass(type(live), Coroutine):
                 raise InvalidValueError("an argument", (("$", f"{live!r} was not awaited"),))
-        self._data_by_slot = _by_slot(args, kwargs)
+        self._data_by_slot = by_slot(args, kwargs)
         return canonical_json(args[0] if len(args) == 1 and not kwargs else [args, kwargs])
 
     def parts(self) -> str:
@@ -131,7 +121,7 @@ class Arguments:
         """
         if self.content is None and len(self.args) < 2:
             return ""
-        parts = _part_digests(self._data_by_slot or _by_slot(self.args, {}))
+        parts = _part_digests(self._data_by_slot or by_slot(self.args, {}))
         if parts.keys() <= {"0", _COUNT_PATH} or len(parts) > _MAX_PARTS:
             return ""
         return pack_parts(parts.values())
@@ -141,9 +131,47 @@ class Arguments:
         """The positional and the keyword arguments, as JSON data."""
         if self._data_by_slot is None:
             return self.args, {}
-        return list(self._data_by_slot.values())[: len(self.args)], {
-            name: self._data_by_slot[name] for name in self.kwargs
-        }
+        positional = list(self._data_by_slot.values())[: len(self.args)]
+        return positional, {name: self._data_by_slot[name] for name in self.kwargs}
+
+    @property
+    def has_iterator(self) -> bool:
+        """Whether an argument is or contains an iterator that can be read only once."""
+        return self.content is not None and any(is_single_use(live) for _, live in self.content.live)
+
+    def differing(self, recorded: Fingerprint) -> dict[str, Any] | None:
+        """Return the parts that differ from a record's, with their current values by path; None if the arguments match.
+
+        A part that only the record has belongs to a field that was removed, and is ignored. A part that only the call
+        has is a new field, and is ignored if it has its default. If the parts cannot be compared, all arguments are
+        returned. The result can be empty although the arguments differ, so compare it with None.
+        """
+        if recorded.arguments == self.digest:
+            return None
+        if self.has_legacy_digest and any(legacy.differing(recorded) is None for legacy in self._legacy_forms()):
+            return None
+        differences = self._differing_parts(recorded, self._data_by_slot or by_slot(self.args, self.kwargs))
+        may_be_from_0_1 = recorded.identity is None
+        if differences is not None and may_be_from_0_1 and self.content is not None:
+            return self._differing_from_old(recorded, self.content)
+        return differences
+
+    def _differing_parts(self, recorded: Fingerprint, data_by_slot: dict[Any, Any]) -> dict[str, Any] | None:
+        """Return what `differing` does, for arguments whose overall digest is known to differ from the record's."""
+        recorded_parts = unpack_parts(recorded.parts)
+        current_parts = _part_digests(data_by_slot) if recorded_parts else {}
+        if not recorded_parts or len(current_parts) > _MAX_PARTS:
+            return arguments_for_display(self.args, self.kwargs)
+        changed_paths = _changed_paths(recorded_parts, current_parts, by_slot(self.args, self.kwargs))
+        if not changed_paths:
+            return None
+        values = {**arguments_for_display(self.args, self.kwargs), _COUNT_PATH: len(data_by_slot)}
+        value_by_path = {}
+        for path in changed_paths:
+            _, value_by_path[path] = follow_path(path, values)
+        return value_by_path
+
+    # --------------------------------------------------------- earlier releases
 
     @property
     def has_legacy_digest(self) -> bool:
@@ -177,13 +205,9 @@ class Arguments:
         """
         if not self.has_legacy_digest:
             return False
-        recorded_parts, current_parts, legacy_parts = map(
-            unpack_parts, (recorded.parts, self.parts(), self.legacy_form.parts())
-        )
-        return all(
-            recorded_parts.get(path_digest, value_digest) == value_digest
-            for path_digest, value_digest in current_parts.items() & legacy_parts.items()
-        )
+        recorded_parts = unpack_parts(recorded.parts)
+        stable_parts = unpack_parts(self.parts()).items() & unpack_parts(self.legacy_form.parts()).items()
+        return all(recorded_parts[path] == digest for path, digest in stable_parts if path in recorded_parts)
 
     @property
     def old_digests(self) -> OldDigests:
@@ -197,11 +221,6 @@ class Arguments:
         return self._old_digests
 
     @property
-    def has_iterator(self) -> bool:
-        """Whether an argument is or contains an iterator that can be read only once."""
-        return self.content is not None and any(is_single_use(live) for _, live in self.content.live)
-
-    @property
     def has_data_without_json(self) -> bool:
         """Whether the arguments contain data that release 0.1 identified by its class alone, such as an array."""
         if self.content is None:
@@ -210,45 +229,16 @@ class Arguments:
         old_digests.to_old_json_data([self.args, self.kwargs], hidden=hidden)
         return any(kind_of(value) not in LIVE_KINDS for value in hidden)
 
-    def differing(self, recorded: Fingerprint) -> dict[str, Any] | None:
-        """Return the parts that differ from a record's, with their current values by path; None if the arguments match.
-
-        A part that only the record has belongs to a field that was removed, and is ignored. A part that only the call
-        has is a new field, and is ignored if it has its default. If the parts cannot be compared, all arguments are
-        returned. The result can be empty although the arguments differ, so compare it with None.
-        """
-        if recorded.arguments == self.digest:
-            return None
-        if self.has_legacy_digest and any(legacy.differing(recorded) is None for legacy in self._legacy_forms()):
-            return None
-        differences = self._differing_parts(recorded, self._data_by_slot or _by_slot(self.args, self.kwargs))
-        may_be_from_first_releases = recorded.identity is None
-        if differences is not None and may_be_from_first_releases and self.content is not None:
-            return self._differing_from_old(recorded, self.content)
-        return differences
-
     def _differing_from_old(self, recorded: Fingerprint, content: BulkContentReader) -> dict[str, Any] | None:
         """Return what `differing` does, but read the arguments as release 0.1 did."""
         if any(issubclass(type(live), Iterator) for _, live in content.live):
             return None  # That release digested an iterator's items. Reading them would consume it, so assume a match.
         if recorded.arguments in self.old_digests:
             return None
-        value_by_slot = _by_slot(self.args, self.kwargs)
+        value_by_slot = by_slot(self.args, self.kwargs)
         return self._differing_parts(
             recorded, {slot: old_digests.to_old_json_data(value) for slot, value in value_by_slot.items()}
         )
-
-    def _differing_parts(self, recorded: Fingerprint, data_by_slot: dict[Any, Any]) -> dict[str, Any] | None:
-        """Return what `differing` does, for arguments whose overall digest is known to differ from the record's."""
-        recorded_parts = unpack_parts(recorded.parts)
-        current_parts = _part_digests(data_by_slot) if recorded_parts else {}
-        if not recorded_parts or len(current_parts) > _MAX_PARTS:
-            return arguments_for_display(self.args, self.kwargs)
-        changed_paths = _changed_paths(recorded_parts, current_parts, _by_slot(self.args, self.kwargs))
-        if not changed_paths:
-            return None
-        values = {**arguments_for_display(self.args, self.kwargs), _COUNT_PATH: len(data_by_slot)}
-        return {path: _follow_path(path, values)[1] for path in changed_paths}
 
 
 def recorded_argument_count(recorded: Fingerprint) -> int | None:
@@ -285,18 +275,19 @@ def _changed_paths(
         current_parts: the call's parts, as `_part_digests` returns them.
         value_by_slot: the arguments themselves, whose classes know the defaults and aliases of their fields.
     """
-    records = list(_models_in(value_by_slot, ""))
-    default_paths = list({f"{prefix}{field}" for prefix, record in records for field in fields_at_default(record)})
-    classes = {(prefix, type(record)) for prefix, record in records}
+    models = list(_models_in(value_by_slot, ""))
+    default_paths = list({f"{prefix}{field}" for prefix, model in models for field in fields_at_default(model)})
+    classes = {(prefix, type(model)) for prefix, model in models}
     changed = []
     for path, (path_digest, value_digest) in current_parts.items():
+        # Look for the part under its path, and then under the paths that it had before a rename.
         path_digests = chain((path_digest,), map(_path_digest, _former_paths(path, classes)))
-        recorded_digest = next(filter(None, map(recorded_parts.get, path_digests)), None)
-        changed += (
-            [path]
-            if (not _is_below(path, default_paths) if recorded_digest is None else recorded_digest != value_digest)
-            else []
-        )
+        recorded_digest = next((recorded_parts[key] for key in path_digests if recorded_parts.get(key)), None)
+        if recorded_digest is None:
+            if not _is_below(path, default_paths):
+                changed.append(path)
+        elif recorded_digest != value_digest:
+            changed.append(path)
     return changed
 
 
@@ -307,15 +298,18 @@ def _former_paths(path: str, classes: set[tuple[str, type]]) -> Iterator[str]:
     and dataclasses in the arguments, each with the prefix of its fields' paths.
     """
     for prefix, cls in classes:
+        if not path.startswith(prefix):
+            continue
         with suppress(UnsupportedTypeError):
-            fields = compiled_type(cls).declared_classes.fields_by_class.get(cls, {}) if path.startswith(prefix) else {}
-            for name, field in fields.items():
-                rest = path[len(prefix) + len(name) :]
-                yield from (f"{prefix}{key}{rest}" for key in field.keys if _is_below(path, [prefix + name]))
+            for name, field in compiled_type(cls).declared_classes.fields_by_class.get(cls, {}).items():
+                field_path = prefix + name
+                if _is_below(path, [field_path]):
+                    rest = path.removeprefix(field_path)
+                    yield from (f"{prefix}{key}{rest}" for key in field.keys)
 
 
 def _path_digest(path: str) -> str:
-    """Return the five-character digest under which a fingerprint stores a path."""
+    """Return the digest under which a fingerprint stores a path: the top 20 bits of its CRC, in five characters."""
     return f"{crc32(path.encode('utf-8', 'surrogatepass')) >> 12:05x}"
 
 
@@ -334,163 +328,6 @@ def unwrap_partial(
     return function, args, kwargs
 
 
-def arguments_for_display(args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
-    """Return the arguments as JSON data for display, by slot. Secret types and declared secrets are masked."""
-    value_by_slot = {str(slot): value for slot, value in _by_slot(args, kwargs).items()}
-    return _without_secrets(value_by_slot, {slot: display_data(value) for slot, value in value_by_slot.items()})
-
-
-def _without_secrets(value_by_slot: dict[str, Any], data: dict[str, Any]) -> dict[str, Any]:
-    return mask_secrets(value_by_slot, data) if any(map(schema_with_secrets, classes_in(value_by_slot))) else data
-
-
-def serialized_arguments(
-    args: tuple[Any, ...], kwargs: dict[str, Any], function: Callable[..., Any] | None
-) -> dict[str, Any]:
-    """Return the arguments that the user's serializers change, as those serializers write them, by slot.
-
-    A serializer may encrypt a field, so stored text must use this form instead of that of `arguments_for_display`.
-    Secrets are masked in the same way.
-    """
-    data, value_by_slot = {}, _by_slot(args, kwargs)
-    for slot, value in value_by_slot.items():
-        form = serialized_form(value, _declared_type(value, function, slot))
-        if form is not value:
-            data[str(slot)] = display_data(form)
-    return _without_secrets({str(slot): value for slot, value in value_by_slot.items()}, data)
-
-
-def is_last_encrypted(function: Callable[..., Any], args: tuple[Any, ...]) -> bool:
-    """Return whether the last positional argument of a call may have a part that its serializer encrypts."""
-    return may_be_encrypted(args[-1], _declared_type(args[-1], function, len(args) - 1))
-
-
-def _declared_type(value: Any, function: Callable[..., Any] | None, slot: int | str) -> Any:
-    """Return the annotation of the parameter that receives the argument in a slot; `Any` if it is unknown."""
-    if function is None or kind_of(value) in LIVE_KINDS:
-        return Any  # the type of a client or a session is not worth an import
-    parameters = parameters_of(function)
-    if isinstance(slot, int):
-        candidates = [parameter for parameter in parameters if parameter.kind < Parameter.VAR_POSITIONAL][slot:]
-        candidates += [parameter for parameter in parameters if parameter.kind is Parameter.VAR_POSITIONAL]
-    else:
-        candidates = [parameter for parameter in parameters if parameter.name == slot and parameter.kind in _BY_KEYWORD]
-        candidates += [parameter for parameter in parameters if parameter.kind is Parameter.VAR_KEYWORD]
-    try:
-        return Annotations(function).resolve(candidates[0].name, "an argument") if candidates else Any
-    # Resolving may import a module, which can raise anything. The step itself does not need the type.
-    except Exception:  # noqa: BLE001
-        return Any
-
-
-def with_serialized(parts: dict[str, Any], forms: dict[str, Any]) -> dict[str, Any]:
-    """Return the parts with each value taken from its argument's serialized form, if `forms` has that argument.
-
-    A path is shortened to where the serialized form ends, because the keys of an encrypted dict are secret too. So
-    ``card.number`` becomes ``card`` if the whole card is encrypted.
-    """
-    value_by_path: dict[str, Any] = {}
-    for path, value in parts.items():
-        reached, part = _follow_path(path, forms)
-        value_by_path |= {reached: part} if reached else {path: value}
-    return value_by_path
-
-
-def _follow_path(path: str, value: Any) -> tuple[str, Any]:
-    """Follow a path into JSON data as far as possible, and return the path that was followed and the value there.
-
-    It stops at the first list: ``0.items[].price`` returns ``0.items`` and all items.
-    """
-    reached = []
-    for name in path.partition("[]")[0].split("."):
-        if not isinstance(value, dict) or name not in value:
-            break  # a key with a dot in it, or one that a serializer has replaced
-        reached.append(name)
-        value = value[name]
-    return ".".join(reached), value
-
-
-def _by_slot(args: Sequence[Any], kwargs: dict[str, Any]) -> dict[Any, Any]:
-    """Return the arguments by slot: an index for a positional argument, and otherwise the keyword."""
-    return {**dict(enumerate(args)), **kwargs}
-
-
-def _parameter_names(function: Callable[..., Any]) -> tuple[str, ...]:
-    return tuple(parameter.name for parameter in parameters_of(function))
-
-
-def with_parameter_names(function: Callable[..., Any], parts: dict[str, Any]) -> dict[str, Any]:
-    """Return parts with parameter names in their paths, such as ``order.amount`` for ``0.amount``.
-
-    Values that the parameters' annotations declare as secret are masked.
-    """
-    names, annotations = _parameter_names(function), Annotations(function)
-    value_by_path = {}
-    for path, value in parts.items():
-        slot, *field_names = path.partition("[")[0].split(".")
-        name = names[int(slot)] if slot.isdigit() and int(slot) < len(names) else slot
-        annotation = annotations.resolvable(name).get(name, Any)
-        schema = schema_with_secrets(annotation) if isinstance(annotation, type) else secrets_of_type(annotation)
-        is_secret = schema and any(
-            is_declared_secret(branches_at(schema, field_names[:depth])) for depth in range(len(field_names))
-        )
-        visible = MASK if is_secret else mask_declared_secrets(value, schema, branches_at(schema or {}, field_names))
-        value_by_path[name + path[len(slot) :]] = visible
-    return value_by_path
-
-
-def call_title(title: Title, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
-    """Return the title of a call: the step's template, filled in with the arguments."""
-    value_by_name = {**title.defaults, **dict(zip(_parameter_names(function), args, strict=False)), **kwargs}
-    return title.of({name: display_data(value_by_name[name]) for name in title.names & value_by_name.keys()})
-
-
-def excerpt(function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
-    """Return a call's arguments for people to read, by parameter name.
-
-    They are in serialized form, have no secrets, and are shortened to fit in `limits.ARGUMENTS_BYTES` as JSON.
-    """
-    max_bytes, arguments = (
-        limits.ARGUMENTS_BYTES,
-        arguments_for_display(args, kwargs) | serialized_arguments(args, kwargs, function),
-    )
-    value_by_name: dict[str, Any] = redact(_truncate(with_parameter_names(function, arguments), max_bytes), fully=True)
-    # An argument that takes at most half of an equal share stays whole while the larger ones are cut.
-    fair_share = max_bytes // (2 * len(value_by_name) or 1)
-    for max_length in _EXCERPT_LENGTHS:
-        if _json_size(value_by_name) <= max_bytes:
-            return value_by_name
-        value_by_name = {
-            name: value if _json_size(value) <= fair_share else _truncate(value, max_length)
-            for name, value in value_by_name.items()
-        }
-    return value_by_name if _json_size(value_by_name) <= max_bytes else _truncate(value_by_name, 0)
-
-
-def _json_size(value: Any) -> int:
-    return len(encode(value).encode())
-
-
-def _truncate(value: Any, max_length: int) -> Any:
-    """Return JSON data with each string, list and object cut to `max_length`, and ``…`` in place of the rest.
-
-    The result can always be encoded: lone surrogates are replaced, and NaN and infinity become strings.
-    """
-    if isinstance(value, str):
-        text = value if len(value) <= max_length else f"{value[:max_length]}…"
-        return text.encode("utf-8", "replace").decode()
-    if isinstance(value, list):
-        return [_truncate(item, max_length) for item in value[:max_length]] + ["…"] * (len(value) > max_length)
-    if isinstance(value, dict):
-        max_key_length = max(max_length, _MIN_KEY_CHARACTERS)
-        shortened = {
-            _truncate(name, max_key_length): _truncate(child, max_length)
-            for name, child in islice(value.items(), max_length)
-        }
-        return shortened | ({"…": "…"} if len(value) > max_length else {})
-    return str(value) if isinstance(value, float) and not isfinite(value) else value
-
-
 def _is_below(path: str, ancestors: Sequence[str]) -> bool:
     """Return whether a path is one of the `ancestors`, or leads into one of them."""
     return any(path == ancestor or path.startswith((f"{ancestor}.", f"{ancestor}[")) for ancestor in ancestors)
@@ -504,6 +341,7 @@ def _part_digests(data_by_slot: dict[Any, Any]) -> dict[str, tuple[str, str]]:
     checksum_by_path: dict[str, int] = {_COUNT_PATH: len(data_by_slot)}
     for slot, value in data_by_slot.items():
         _add_checksums(value, str(slot), checksum_by_path)
+    # The digest of a value is the low 24 bits of its checksum, in the six characters that `unpack_parts` expects.
     return {path: (_path_digest(path), f"{value & 0xFFFFFF:06x}") for path, value in checksum_by_path.items()}
 
 
@@ -561,6 +399,7 @@ def _find_leaves(values: list[Any], path: str, column_by_path: dict[str, list[An
         have_dicts = [type(value) is list and dict in map(type, value) for value in values]
         _find_leaves(flatten(compress(values, have_dicts)), f"{path}[]", column_by_path)
         values = list(compress(values, map(not_, have_dicts)))
+    # What remains of `values` is not split further, and so is the column of this path.
     if values and column_by_path.setdefault(path, values) is not values:
         raise NotColumnarError
 

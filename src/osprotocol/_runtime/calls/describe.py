@@ -20,17 +20,15 @@ from itertools import chain
 from typing import Any, Protocol, TypeAlias
 
 from osprotocol._lifecycle.state import START_STEP, RunState
-from osprotocol._runtime.calls.arguments import (
-    Arguments,
-    arguments_digest,
+from osprotocol._runtime.calls.argument_display import (
     arguments_for_display,
     call_title,
     excerpt,
     is_last_encrypted,
     serialized_arguments,
-    unwrap_partial,
     with_parameter_names,
 )
+from osprotocol._runtime.calls.arguments import Arguments, arguments_digest, unwrap_partial
 from osprotocol._runtime.calls.by_name import argument_names, changed_names, spellings
 from osprotocol._runtime.calls.captured_state import TIMELESS_TOPIC_PREFIX, TOPIC_ATTRIBUTE, has_changed
 from osprotocol._runtime.calls.generated_values import GeneratedValues

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.positions import is_position
 from osprotocol._lifecycle.saga_records import UNDO_REGISTERED
-from osprotocol._runtime.calls.arguments import with_serialized
+from osprotocol._runtime.calls.argument_display import with_serialized
 from osprotocol._runtime.calls.describe import Caller, OperationCall
 from osprotocol._runtime.calls.edits import PATCH_ADVICE, Edit, decorator_advice, edit_of, parameter_of
 from osprotocol._runtime.calls.identity import MatchResult

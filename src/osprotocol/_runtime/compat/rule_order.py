@@ -32,29 +32,37 @@ def rule_orderings(
         query_rows: runs a named query with its parameters, and returns the rows. It is called only for the last order.
     """
     yield rules
+    # `_order_by_set` has the iteration order of each option that was passed as a set, by the option's name.
     if config is None or not config._order_by_set:
         return
     yield _reordered(rules, config._order_by_set)
-    request_rows = query_rows("request_by_id", (decode(opened.value)["requestId"],)) if opened else ()
-    for stored_request in map(RequestState._make, request_rows):
+    if opened is None:
+        return
+    request_id = decode(opened.value)["requestId"]
+    for row in query_rows("request_by_id", (request_id,)):  # There is at most one.
+        stored_request = RequestState._make(row)
         lists = {"approvers": decode(stored_request.approvers), "channels": decode(stored_request.channels)}
         yield _reordered(rules, lists | parse_rules(stored_request.rules)._asdict())
 
 
 def _reordered(rules: tuple[Any, ...], order_by_name: Mapping[str, Sequence[Any]]) -> tuple[Any, ...]:
-    """Return the rules with each list of names put in the order that `order_by_name` has for its option.
+    """Return the rules with each list of names put in the order that `order_by_name` has for its option."""
+    return tuple(_reordered_rule(rule, ("approvers", "channels"), order_by_name) for rule in rules)
 
-    The tuple does not say which option a list is, so a list is reordered only if the option's order has all its
-    members.
+
+def _reordered_rule(rule: Any, option_names: Sequence[str], order_by_name: Mapping[str, Sequence[Any]]) -> Any:
+    """Return one rule with its names reordered; the rule itself if it has no names, or no order fits.
+
+    The options `not_by` and `escalate_to` are entries of a dict. The approvers and channels are bare lists, which do
+    not say which option they are. So a list takes the order of the first of `option_names` that has all its members.
     """
-
-    def arrange(rule: Any, option_names: Sequence[str] = ("approvers", "channels")) -> Any:
-        # The options `not_by` and `escalate_to` are entries of a dict. The approvers and channels are bare lists.
-        if isinstance(rule, dict):
-            return rule | {name: arrange(rule[name], (name,)) for name in rule.keys() & {"not_by", "escalate_to"}}
-        for name in option_names if isinstance(rule, list | tuple) else ():
-            if len(ordered := [member for member in order_by_name.get(name, ()) if member in rule]) == len(rule):
-                return type(rule)(ordered)
+    if isinstance(rule, dict):
+        names = rule.keys() & {"not_by", "escalate_to"}
+        return rule | {name: _reordered_rule(rule[name], (name,), order_by_name) for name in names}
+    if not isinstance(rule, list | tuple):
         return rule
-
-    return tuple(map(arrange, rules))
+    for name in option_names:
+        ordered = [member for member in order_by_name.get(name, ()) if member in rule]
+        if len(ordered) == len(rule):
+            return type(rule)(ordered)
+    return rule

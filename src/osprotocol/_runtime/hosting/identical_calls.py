@@ -4,7 +4,8 @@ A hosted position is a digest of the call and of a *label*. Calls are *identical
 such as two requests to one model. The first pass labels them "1", "2" and so on as they arrive. A replay may see
 another order, so the journal has an `IdenticalCall` for each, with two clues:
 
-- the calling task (see `Lineage`), and the call's *turn*: its number among that task's identical calls.
+- the calling task, and the call's *turn*: its number among that task's identical calls. `lineage.py` gives a task three
+  ids: by its arguments, by those without dates and times, and by the order of its creation.
 - the *subject*, such as a prompt, as an ``exact`` digest and a ``timeless`` one that omits dates and times.
 
 Either clue may fail. A prompt may contain the time or be reworded, and in a pool of tasks, another task may take the
@@ -17,7 +18,7 @@ that. A missed label leaves a record unclaimed, which is a mismatch in a replay,
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from itertools import count
 
 from osprotocol._runtime.hosting.lineage import Lineage
@@ -32,6 +33,8 @@ class MixedUpError(Exception):
 class CallLabels:
     """Assigns the labels for one set of identical calls, in one pass.
 
+    `numbering.py` calls `claim` once for each call. `_find` has the rules that match a call with a record.
+
     Args:
         recorded: what the journal has of these calls. A call that matches none gets the next unused number.
         is_kept: returns whether a recorded call still has its position, so that the code must make it again. The others
@@ -41,8 +44,8 @@ class CallLabels:
         _unclaimed_by_label: the recorded calls that no call has claimed, by label, lowest number first.
         _recorded_by_label: all recorded calls, by label.
         _used_labels: the labels that are recorded, or were proposed in this pass.
-        _by_task, _by_kin, _by_birth: the recorded calls by (task id, turn), for each of the three ids of a `Lineage`.
-        _by_subject: the unclaimed calls by subject digest, and then by label. Timeless digests begin with ``~``.
+        _by_task, _by_timeless_task, _by_creation_order: the recorded calls by (task id, turn), for each id of a task.
+        _by_subject: the unclaimed calls by each of their `_subject_keys`, and then by label.
         _called_turns: the (task, turn) of each call in this pass so far.
         _guessing_task_by_subject: for each record that was claimed despite another subject, the claiming task by the
             record's subject.
@@ -50,25 +53,29 @@ class CallLabels:
             subject.
         _next_label: the label for the next new call.
         _recorded_count: how many of these calls the earlier passes are known to have made.
-        _unrecorded_count: how many of those left no record, and have not been made again yet.
+        _unrecorded_count: how many of those left no record, and have not been made again yet. New calls make it
+            negative.
         _count: how many calls this pass has made.
     """
 
     def __init__(self, recorded: Iterable[IdenticalCall], is_kept: Callable[[IdenticalCall], bool]) -> None:
         self._is_kept = is_kept
-        self._unclaimed_by_label = {
-            call.label: call for call in sorted(recorded, key=lambda call: (len(call.label), call.label))
-        }
-        self._recorded_by_label, self._used_labels = dict(self._unclaimed_by_label), set(self._unclaimed_by_label)
+        # Labels are texts, so sorting by length first puts "9" before "10".
+        calls = sorted(recorded, key=lambda call: (len(call.label), call.label))
+        self._recorded_by_label = {call.label: call for call in calls}
+        self._unclaimed_by_label = dict(self._recorded_by_label)
+        self._used_labels = set(self._recorded_by_label)
         self._numbers = count(1)
-        self._by_task = {(call.task, call.turn): call for call in self._unclaimed_by_label.values()}
-        self._by_kin = {(call.kin, call.turn): call for call in self._unclaimed_by_label.values()}
-        self._by_birth: dict[tuple[str, str], list[IdenticalCall]] = {}
+        self._by_task: dict[tuple[str, str], IdenticalCall] = {}
+        self._by_timeless_task: dict[tuple[str, str], IdenticalCall] = {}
+        self._by_creation_order: dict[tuple[str, str], list[IdenticalCall]] = {}
         self._by_subject: dict[str, dict[str, IdenticalCall]] = {}
-        for call in self._unclaimed_by_label.values():
-            self._by_birth.setdefault((call.birth, call.turn), []).append(call)
-            for digest in (call.exact, f"~{call.timeless}") if call.exact else ():
-                self._by_subject.setdefault(digest, {})[call.label] = call
+        for call in self._recorded_by_label.values():
+            self._by_task[call.task, call.turn] = call
+            self._by_timeless_task[call.timeless_task, call.turn] = call
+            self._by_creation_order.setdefault((call.creation_order, call.turn), []).append(call)
+            for subject_key in _subject_keys(call):
+                self._by_subject.setdefault(subject_key, {})[call.label] = call
         self._called_turns: set[tuple[str, str]] = set()
         self._guessing_task_by_subject: dict[str, str] = {}
         self._unmatched_task_by_subject: dict[str, str] = {}
@@ -84,7 +91,7 @@ class CallLabels:
         The place is the same turn of the task that was created in the same order. Such code has taken another path than
         in the earlier attempt. `label` is the one that the call has claimed.
         """
-        in_same_place = self._by_birth.get((caller.birth, str(turn)), ())
+        in_same_place = self._by_creation_order.get((caller.creation_order, str(turn)), ())
         is_new = label not in self._recorded_by_label or self._is_kept(self._recorded_by_label[label])
         return is_new and any(
             earlier.timeless != subject.timeless and not self._is_kept(earlier) for earlier in in_same_place
@@ -118,12 +125,13 @@ class CallLabels:
         self._count += 1
         if match is not None:
             del self._unclaimed_by_label[match.label]
-            for digest in (match.exact, f"~{match.timeless}") if match.exact else ():
-                del self._by_subject[digest][match.label]
+            for subject_key in _subject_keys(match):
+                del self._by_subject[subject_key][match.label]
             return match.label
         self._unrecorded_count -= 1
         if proposed is None:
-            label, self._next_label = self._next_label, self._unused_number()
+            label = self._next_label
+            self._next_label = self._unused_number()
             return label
         label = proposed
         while label in self._used_labels:
@@ -147,47 +155,65 @@ class CallLabels:
         4. The task's own record after all, if only dates and times differ or if the code must replay it. In the second
            case, a deploy may have reworded the prompt. That is a guess, which `_check_for_mix_up` watches.
         """
-        # `task_record` is what this task called in this turn before, and `own_record` is the same if it is unclaimed.
-        # `is_similar` says that its subject differs at most in dates and times.
-        task_record = self._by_task.get((caller.task, str(turn))) or self._find_for_changed_task(caller, str(turn))
-        own_record = task_record if task_record is not None and task_record.label in self._unclaimed_by_label else None
-        is_similar = own_record is not None and own_record.timeless == subject.timeless
-        if (
-            own_record is not None
-            and is_similar
-            and (own_record.exact == subject.exact or (turn == 1 and own_record.task == caller.task))
-        ):
-            return own_record
-        has_other_work, has_vacancies = (
-            task_record is not None and not is_similar,
-            self._unrecorded_count > 0,
-        )
-        # Without a subject, only the task is a clue. If it has no record, the work of another task has moved here,
-        # unless this may be one of the calls that left no record.
+        # What this task called in this turn before. It is the task's own record unless another call has claimed it.
+        previous = self._by_task.get((caller.task, str(turn))) or self._find_for_changed_task(caller, str(turn))
+        own = previous if previous is not None and previous.label in self._unclaimed_by_label else None
+        is_similar = own is not None and own.timeless == subject.timeless
+
+        if own is not None and is_similar:  # rule 1
+            is_first_turn_of_same_task = turn == 1 and own.task == caller.task
+            if own.exact == subject.exact or is_first_turn_of_same_task:
+                return own
         if not subject.exact:
-            return own_record or (None if has_vacancies else next(iter(self._unclaimed_by_label.values()), None))
+            return own or self._find_without_clues()
 
-        def moved(digest: str, is_distinctive: bool) -> Iterator[IdenticalCall]:
-            """Yield the unclaimed records with this subject digest that their own task is not expected to claim.
-
-            `is_distinctive` says that the digest alone is enough evidence to take a record from another task.
-            """
-            for candidate in self._by_subject.get(digest, {}).values():
-                # Either the tasks have divided the work differently, or the record's task has passed it over.
-                is_abandoned = has_other_work or (candidate.task, candidate.turn) in self._called_turns
-                # A task's first call may be one that left no record. It must not take the record of a task that exists
-                # in this pass, and may still come for it.
-                may_move = candidate.task != caller.task and (
-                    not has_vacancies or turn > 1 or caller.created_task_ids.isdisjoint((candidate.task, candidate.kin))
-                )
-                if is_abandoned or (is_distinctive and may_move):
-                    yield candidate
-
-        match = next(moved(subject.exact, True), None)
-        if match is None and not is_similar:
+        has_other_work = previous is not None and not is_similar
+        moved = self._find_moved(caller, turn, subject.exact, has_other_work, is_distinctive=True)  # rule 2
+        if moved is None and not is_similar:  # rule 3
             # A time of day changes by itself. A date alone may be what tells two calls apart, as in daily reports.
-            match = next(moved(f"~{subject.timeless}", subject.has_clock), None)
-        return match or (own_record if own_record is not None and (is_similar or self._is_kept(own_record)) else None)
+            timeless_key = f"~{subject.timeless}"
+            moved = self._find_moved(caller, turn, timeless_key, has_other_work, is_distinctive=subject.has_clock)
+        if moved is not None:
+            return moved
+
+        if own is not None and (is_similar or self._is_kept(own)):  # rule 4
+            return own
+        return None
+
+    def _find_without_clues(self) -> IdenticalCall | None:
+        """Return the first unclaimed record, for a call that has no subject and whose task has no record of its own.
+
+        The work of another task has then moved here. The result is None if this may be a call that left no record.
+        """
+        if self._unrecorded_count > 0:
+            return None
+        return next(iter(self._unclaimed_by_label.values()), None)
+
+    def _find_moved(
+        self, caller: Lineage, turn: int, subject_key: str, has_other_work: bool, *, is_distinctive: bool
+    ) -> IdenticalCall | None:
+        """Return the first unclaimed record with a subject that its own task is not expected to claim, or None.
+
+        Args:
+            caller: the calling task.
+            turn: the turn of its call.
+            subject_key: the call's subject, as a key of `_by_subject`.
+            has_other_work: whether the caller's record for this turn is taken or has another subject, which shows that
+                the tasks have divided the work differently.
+            is_distinctive: whether the subject alone is enough evidence to take a record from another task.
+        """
+        may_have_left_no_record = turn == 1 and self._unrecorded_count > 0
+        for candidate in self._by_subject.get(subject_key, {}).values():
+            was_passed_over = (candidate.task, candidate.turn) in self._called_turns
+            if has_other_work or was_passed_over:
+                return candidate
+            if not is_distinctive or candidate.task == caller.task:
+                continue
+            # A first call that may have left no record must not take that of a task which may still come for it.
+            owner_exists = not caller.created_task_ids.isdisjoint((candidate.task, candidate.timeless_task))
+            if not (may_have_left_no_record and owner_exists):
+                return candidate
+        return None
 
     def _find_for_changed_task(self, caller: Lineage, turn: str) -> IdenticalCall | None:
         """Return the recorded call that belongs to a task whose arguments have changed; None if there is none.
@@ -195,17 +221,18 @@ class CallLabels:
         The task is recognized by its arguments without dates and times, or else by the order of its creation, since a
         deploy may change any argument. The record is not returned if its own task also exists in this pass.
         """
-        candidate = self._by_kin.get((caller.kin, turn))
-        if (
-            candidate is None
-            and (in_same_place := self._by_birth.get((caller.birth, turn)))
-            and in_same_place[-1].kin not in caller.created_task_ids
-        ):
-            candidate = in_same_place[-1]
-        return None if candidate is None or candidate.task in caller.created_task_ids else candidate
+        candidate = self._by_timeless_task.get((caller.timeless_task, turn))
+        if candidate is None:
+            in_same_place = self._by_creation_order.get((caller.creation_order, turn))
+            if not in_same_place:
+                return None
+            candidate = in_same_place[-1]  # the one with the highest label
+            if candidate.timeless_task in caller.created_task_ids:
+                return None
+        return None if candidate.task in caller.created_task_ids else candidate
 
     def _check_for_mix_up(self, task: str, subject: Subject, match: IdenticalCall | None) -> None:
-        """Raise `MixedUpError` if a call shows that a record was wrongly assumed to be its own task's.
+        """Remember a call that found no record with its subject, and raise `MixedUpError` if it refutes a guess.
 
         Suppose task A asked about "x" in the first pass. In the replay, A asks about "new" and gets that record, as if
         the prompt had been reworded. If task B then asks about "x", the guess was wrong. The opposite order is detected
@@ -214,11 +241,17 @@ class CallLabels:
         if not subject.exact or (match is not None and match.timeless == subject.timeless):
             return
         self._unmatched_task_by_subject[subject.timeless] = task
+        digests = [subject.timeless]
         if match is not None:
             self._guessing_task_by_subject[match.timeless] = task
-        for digest in (subject.timeless, *(() if match is None else (match.timeless,))):
-            if (
-                len({self._guessing_task_by_subject.get(digest), self._unmatched_task_by_subject.get(digest)} - {None})
-                > 1
-            ):
+            digests.append(match.timeless)
+        for digest in digests:
+            took_record = self._guessing_task_by_subject.get(digest)
+            missed_record = self._unmatched_task_by_subject.get(digest)
+            if took_record is not None and missed_record is not None and took_record != missed_record:
                 raise MixedUpError
+
+
+def _subject_keys(call: IdenticalCall) -> tuple[str, ...]:
+    """Return the exact digest of a call's subject, and the timeless one after a ``~``; nothing if it has no subject."""
+    return (call.exact, f"~{call.timeless}") if call.exact else ()

@@ -51,13 +51,13 @@ class Lineage:
 
     Args:
         scope: the workflow's scope, which knows the user's package from libraries.
-        born: the `task` and `kin` ids of the user's tasks so far, in one set that all lineages of a `ctx.host` share.
-            It is empty as long as the user's code has created no task.
+        created_task_ids: the `task` and `timeless_task` ids of the user's tasks so far, in one set that all lineages of
+            a `ctx.host` share. It is empty as long as the user's code has created no task.
 
     Attributes:
         task: a digest of the task's arguments and those of its ancestors. Siblings with equal arguments are numbered.
-        kin: the same without dates and times, which may differ in the next pass.
-        birth: a digest of the task's index among its siblings, and of the indexes of its ancestors.
+        timeless_task: the same without dates and times, which may differ in the next pass.
+        creation_order: a digest of the task's index among its siblings, and of the indexes of its ancestors.
         count_by_call: how often the task has made each call.
         unstored_calls: the `IdenticalCall` of each recent operation that has no record to store it, such as
             `ctx.uuid()`. The task's next step stores them. Each is a function, because it is completed when the record
@@ -69,18 +69,18 @@ class Lineage:
     __slots__ = (
         "_child_count",
         "_child_count_by_digest",
-        "birth",
         "count_by_call",
         "created_task_ids",
-        "kin",
+        "creation_order",
         "scope",
         "task",
+        "timeless_task",
         "unstored_calls",
     )
 
-    def __init__(self, scope: ModuleScope, born: set[str]) -> None:
-        self.scope, self.created_task_ids = scope, born
-        self.task = self.kin = self.birth = ""
+    def __init__(self, scope: ModuleScope, created_task_ids: set[str]) -> None:
+        self.scope, self.created_task_ids = scope, created_task_ids
+        self.task = self.timeless_task = self.creation_order = ""
         self.count_by_call: dict[str, int] = {}
         self.unstored_calls: deque[Callable[[], IdenticalCall]] = deque(maxlen=_MAX_UNSTORED_CALLS)
         self._child_count_by_digest: Counter[str] = Counter()
@@ -88,16 +88,17 @@ class Lineage:
 
     def child(self, coroutine: Any) -> Lineage:
         """Count a new task that this one creates for a coroutine, and return the new task's lineage."""
-        child, subject = Lineage(self.scope, self.created_task_ids), subject_of(self.arguments_of(coroutine))
+        child = Lineage(self.scope, self.created_task_ids)
+        subject = subject_of(self.arguments_of(coroutine))
+        exact, timeless = subject.exact, f"~{subject.timeless}"
         self._child_count += 1
-        self._child_count_by_digest.update((subject.exact, f"~{subject.timeless}"))
-        child.task = short_digest(f"{self.task} {subject.exact} {self._child_count_by_digest[subject.exact]}".encode())
-        child.kin = short_digest(
-            f"{self.kin}~{subject.timeless} {self._child_count_by_digest[f'~{subject.timeless}']}".encode()
-        )
-        child.birth = short_digest(f"{self.birth}/{self._child_count}".encode())
+        counts = self._child_count_by_digest
+        counts.update((exact, timeless))
+        child.task = short_digest(f"{self.task} {exact} {counts[exact]}".encode())
+        child.timeless_task = short_digest(f"{self.timeless_task}{timeless} {counts[timeless]}".encode())
+        child.creation_order = short_digest(f"{self.creation_order}/{self._child_count}".encode())
         child.unstored_calls += self.unstored_calls
-        self.created_task_ids.update((child.task, child.kin))
+        self.created_task_ids.update((child.task, child.timeless_task))
         return child
 
     def arguments_of(self, coroutine: Any, depth: int = 0) -> list[Any]:
@@ -117,7 +118,10 @@ class Lineage:
             if wrapped and is_instrumentation(coroutine):
                 return self.arguments_of(wrapped[0], depth)
         data, object_attributes = self._read(arguments, depth)
-        return data or object_attributes or self._read(closure, depth)[0]
+        if data or object_attributes:
+            return data or object_attributes
+        closure_data, _ = self._read(closure, depth)
+        return closure_data
 
     def _read(self, values: list[Any], depth: int) -> tuple[list[Any], list[Any]]:
         """Return the non-empty data among some values, and separately the scalar attributes of the objects in them.
@@ -129,12 +133,10 @@ class Lineage:
         for value in values:
             content = ContentReader(_MAX_PARTS)
             with suppress(Exception):  # Skip a value that is too large, or that a thread is changing.
-                json_data = content.read(
-                    value[:_MAX_CHARACTERS] + value[_MAX_CHARACTERS:][-_MAX_CHARACTERS:]
-                    if type(value) is str
-                    else value
-                )
-                data += [] if kind_of(value) in LIVE_KINDS or not (json_data or json_data == 0) else [json_data]
+                json_data = content.read(_ends_of(value) if type(value) is str else value)
+                # None and empty values identify nothing, but 0 and False do.
+                if kind_of(value) not in LIVE_KINDS and (json_data or json_data == 0):
+                    data.append(json_data)
             for _, live in content.live:
                 if issubclass(type(live), Coroutine) and depth < _MAX_DEPTH:
                     data += self.arguments_of(live, depth + 1)
@@ -145,6 +147,12 @@ class Lineage:
                         attribute for attribute in attributes_of(live).values() if type(attribute) in SCALARS
                     ]
         return data, object_attributes
+
+
+def _ends_of(text: str) -> str:
+    """Return a text without its middle, if it is longer than twice `_MAX_CHARACTERS`."""
+    start, rest = text[:_MAX_CHARACTERS], text[_MAX_CHARACTERS:]
+    return start + rest[-_MAX_CHARACTERS:]
 
 
 lineage: ContextVar[Lineage | None] = ContextVar("osprotocol_lineage", default=None)
@@ -174,12 +182,10 @@ class _TaskFactory:
         hosted, parent = hosted_code.get(), lineage.get()
         if hosted is None or parent is None or not isinstance(running.get(), OwnCode):
             return self._create_task(loop, coroutine, options)
-        is_user_task = _is_user_task(parent.scope, callers())
-        task = (
-            self._create_child_task(parent, loop, coroutine, options)
-            if is_user_task
-            else self._create_task(loop, coroutine, options)
-        )
+        if _is_user_task(parent.scope, callers()):
+            task = self._create_child_task(parent, loop, coroutine, options)
+        else:
+            task = self._create_task(loop, coroutine, options)
         hosted.tasks.add(task)
         return task
 
@@ -224,18 +230,19 @@ def _is_user_task(scope: ModuleScope, stack: Iterable[StackEntry]) -> bool:
         if module == __name__ or (module, caller.function) == ("asyncio.events", "_run"):
             break  # The creator is a callback of the event loop, and not a coroutine.
         package = package_of(module)
-        has_library |= package in INSTRUMENTATION or (
-            package not in _TASK_CREATING_PACKAGES and scope.is_library(module)
-        )
-        if package == scope.package or not (package in _TASK_CREATING_PACKAGES or package in sys.stdlib_module_names):
-            if scope.is_infrastructure(module):
-                for watcher in library_task_callbacks:
-                    watcher(module)
-                break
-            if caller.is_async:
-                # Release 0.2.0 identified a task differently if a library was among its creators.
-                scope.note_incompatible_lineage(has_library)
-                return True
+        creates_for_caller = package in _TASK_CREATING_PACKAGES
+        has_library |= package in INSTRUMENTATION or (not creates_for_caller and scope.is_library(module))
+        is_skipped = creates_for_caller or package in sys.stdlib_module_names
+        if is_skipped and package != scope.package:
+            continue
+        if scope.is_infrastructure(module):
+            for watcher in library_task_callbacks:
+                watcher(module)
+            return False
+        if caller.is_async:
+            # Release 0.2.0 identified a task differently if a library was among its creators.
+            scope.note_incompatible_lineage(has_library)
+            return True
     return False
 
 

@@ -1,16 +1,19 @@
 """Assigns positions to the operations in a `ctx.host`, whatever order its tasks call them in.
 
-Each operation gets a branch of its own, whose number is a digest of the *call* and of a *label*. The call is the name
-of the operation with a digest of its arguments, such as ``ctx.step 3f9a...``. The label tells identical calls apart;
-`identical_calls.py` chooses it by the calling task and by the *subject*, such as a prompt. So in a `ctx.host` at
-position 2, an operation has the *prefix* ``2.N.`` and the position ``2.N.1``.
+Hosted tasks call operations in any order, so a position cannot come from a counter. It is derived in three stages:
 
-A *job* is a unit of work, such as a nested `ctx.host` or an agent's run, whose label decides the idempotency keys of
-the steps inside it.
+1. The *call* is the operation's name with a digest of its identifying arguments, such as ``ctx.step 3f9a...``.
+2. The *label*, such as "1" or "2", tells apart operations with the same call. `identical_calls.py` chooses the label by
+   the calling task's *lineage* (its ids, from `lineage.py`) and by the *subject* (a digest of the prompt, for example).
+3. A digest N of both numbers a branch that has only this operation. In a `ctx.host` at position 2, the operation has
+   the *prefix* ``2.N.`` and the position ``2.N.1``.
 
-Journals contain these positions, so the digests must not change. Where an earlier release computed another digest and
-the journal has it, that one is used. If a call gets another position than before, its record stays unclaimed and the
-run stops with a mismatch, unless `renumbering.py` can explain it.
+So that the next pass chooses the same label, records store the label with its clues, as an `IdenticalCall`. A *job* is
+a nested `ctx.host` or an agent's run. Its label decides the idempotency keys of its steps, and so is stored at once.
+
+Journals contain these positions, so the digests must not change. If a call gets another position than before, its
+record stays unclaimed and the run stops with a mismatch, unless `renumbering.py` can explain it. Two earlier releases
+digested some arguments differently, and the last section of `Numbering` keeps their positions.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ import contextvars
 import hashlib
 from collections.abc import Callable, Coroutine
 from functools import cached_property, partial
-from typing import Any
+from typing import Any, TypeAlias
 
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.positions import HOSTED, host_of, next_position
@@ -41,15 +44,22 @@ from osprotocol.workflow import Workflow, step_definition
 _NUMBER_BYTES = 5
 """How many bytes of the digest make up a branch number."""
 _IDENTIFYING_INDEXES = {
-    "ctx.wait_for_approval": (0, 2),
-    "ctx.wait_for_input": (0,),
-    "ctx.wait_for_message": (0, 2),
-    "ctx.wait_for_call": (0,),
-    "ctx.host": (1,),
+    "ctx.wait_for_approval": (0, 2),  # message and payload
+    "ctx.wait_for_input": (0,),  # prompt
+    "ctx.wait_for_message": (0, 2),  # name and key
+    "ctx.wait_for_call": (0,),  # name
+    "ctx.host": (1,),  # key
 }
-"""The indexes of the arguments that identify an operation. For operations that are not listed, all arguments do."""
+"""The indexes of the arguments that identify an operation. For operations that are not listed, all arguments do.
+
+They refer to the arguments that `_runtime/operations/context.py` passes to `ContextOperation`, which `NextCall` in
+`_runtime/adapters.py` imitates. A change moves the positions of stored runs; a new option, if not listed, does not.
+"""
 _UNMATCHED_OPERATIONS = frozenset(("ctx.log", "ctx.report_progress", "ctx.publish", "call.reply", "call.reject"))
 """Operations that a replay does not match with records, so that their labels need not be stored."""
+
+_LabelEntry: TypeAlias = Callable[[], IdenticalCall]
+"""Returns what to store about a label. It is called when a record is written, to get the latest count of such calls."""
 
 subject_of_next: contextvars.ContextVar[Subject | None] = contextvars.ContextVar("osprotocol_subject", default=None)
 """The subject that an adapter has declared for the operation that is awaited next in this context, if any."""
@@ -57,6 +67,9 @@ subject_of_next: contextvars.ContextVar[Subject | None] = contextvars.ContextVar
 
 class Numbering:
     """Assigns the positions within one `ctx.host`, and lets adapters look up the records at those positions.
+
+    `prefix_of`, `prefix_of_value` and `label` *count* a call: they use up a label, so call them once for each
+    operation. `knows`, `record_of` and `records_of` only look ahead, to where the next such call would be.
 
     Many methods take the `name` of an operation, such as ``ctx.step``, and the `arguments` that it is called with.
     `content` is the data from which its subject derives.
@@ -68,106 +81,202 @@ class Numbering:
     """
 
     def __init__(self, attempt: Attempt, position: str) -> None:
-        self._attempt, self.position = attempt, position
-        self._identical_calls: dict[str, CallLabels] = {}
+        self._attempt = attempt
+        self.position = position
+        self._labels_by_call: dict[str, CallLabels] = {}
         self.stored = attempt.local(HostedHistory).read(attempt.history)
-        self.root = Lineage(attempt.caller.scope, set())
+        self.root = Lineage(attempt.caller.scope, created_task_ids=set())
 
     @property
     def caller(self) -> Lineage:
         """The lineage of the current task."""
         return lineage.get() or self.root
 
-    def prefix_of(self, name: str, arguments: Any) -> tuple[str, Callable[[], IdenticalCall] | None]:
-        """Count a call of an awaited operation, and return its prefix and what its records must store about it.
+    @property
+    def _outermost_host(self) -> str:
+        """The position of the outermost `ctx.host` around this code, which may be this one."""
+        return host_of(self.position) or self.position
 
-        The second value is as in `_claim_label`. A nested `ctx.host` without a key has its coroutine's arguments as its
-        subject.
+    # ----------------------------------------------------------- counting calls
+
+    def prefix_of(self, name: str, arguments: Any) -> tuple[str, _LabelEntry | None]:
+        """Count a call of an awaited operation, and return its prefix and the entry for its records, if they need one.
+
+        A nested `ctx.host` without a key has its coroutine's arguments as its subject.
         """
         subject = subject_of_next.get()
-        if subject is None and name == "ctx.host" and arguments[1] is None:
-            subject = subject_of(self.root.arguments_of(arguments[0]))
-        prefix, identical_call = self._claim_prefix(name, arguments, subject or Subject())
-        if identical_call and subject and name == "ctx.host":
-            self._store_job(identical_call)
-        return prefix, identical_call
-
-    def _store_job(self, identical_call: Callable[[], IdenticalCall]) -> None:
-        """Store the label of a job at once, if other tasks exist and the workflow is not already past this code."""
-        # After a crash, another task could arrive first and take the label, and with it the keys of the job's steps.
-        if self.root.created_task_ids and not self.was_passed:
-            self.stored.store_job(self._attempt, self.position, identical_call())
+        if subject is None and name == "ctx.host":
+            coroutine, key = arguments
+            if key is None:
+                subject = subject_of(self.root.arguments_of(coroutine))
+        prefix, entry = self._count_operation(name, arguments, Subject() if subject is None else subject)
+        is_job = name == "ctx.host" and subject is not None
+        if is_job and entry is not None:
+            self._store_job(entry)
+        return prefix, entry
 
     def prefix_of_value(self, name: str, arguments: Any) -> str:
         """Count a call of an operation that returns immediately, such as `ctx.uuid()`, and return its prefix.
 
         Its label is stored with the next step of the calling task.
         """
-        prefix, identical_call = self._claim_prefix(name, arguments, Subject())
-        if identical_call and name not in _UNMATCHED_OPERATIONS:
-            self.caller.unstored_calls.append(identical_call)
+        prefix, entry = self._count_operation(name, arguments, Subject())
+        if entry is not None and name not in _UNMATCHED_OPERATIONS:
+            self.caller.unstored_calls.append(entry)
         return prefix
 
     def label(self, kind: str, subject: Subject, proposed: str) -> str:
-        """Return the label that a job had in earlier passes, such as the id of an agent's run.
+        """Count a job, and return the label that it had in earlier passes, such as the id of an agent's run.
 
         A new job gets the `proposed` label, made unique. Only jobs of the same `kind` are compared.
         """
-        label, identical_call = self._claim_label(f"label {kind}", subject, proposed)
-        if identical_call:
-            self.caller.unstored_calls.append(identical_call)
-            self._store_job(identical_call)
+        label, entry = self._assign_label(f"label {kind}", subject, proposed)
+        if entry is not None:
+            self.caller.unstored_calls.append(entry)
+            self._store_job(entry)
         return label
+
+    def _store_job(self, entry: _LabelEntry) -> None:
+        """Store the label of a job at once, if other tasks exist and the workflow is not already past this code."""
+        # After a crash, another task could arrive first and take the label, and with it the keys of the job's steps.
+        if self.root.created_task_ids and not self.was_passed:
+            self.stored.store_job(self._attempt, self.position, entry())
+
+    def _count_operation(self, name: str, arguments: Any, subject: Subject) -> tuple[str, _LabelEntry | None]:
+        """Count a call of an operation, and return its prefix and the entry for its records, if they need one."""
+        identifying = self._identifying_arguments(name, arguments)
+        call = f"{name} {identifying.digest}"
+        label, entry = self._assign_label(call, subject)
+        prefix = self._prefix_for_label(call, label)
+        # A worker of release 0.2.0 would compute another position, so it must not take this run.
+        if identifying.has_legacy_digest and name not in _UNMATCHED_OPERATIONS and not self.stored.knows_branch(prefix):
+            self._attempt.write_buffer.require_format(STABLE_REPLAY)
+        if self._attempt.history.has_operations and not self.stored.knows_branch(prefix):
+            old_prefix = self._count_as_late_0_1(name, identifying)
+            if old_prefix is not None:
+                return old_prefix, None
+        return prefix, entry
+
+    def _assign_label(self, call: str, subject: Subject, proposed: str | None = None) -> tuple[str, _LabelEntry | None]:
+        """Count a call of the current task, and return its label and the entry that stores the label.
+
+        The entry is None if there is nothing to store: the call has no subject, and the user's code has created no
+        tasks. In a retry, this also notes whether the code has left the path of the earlier attempt.
+
+        Raises:
+            CancelledError: tasks have got each other's records. The run was stopped with a mismatch.
+        """
+        caller = self.caller
+        turn = caller.count_by_call.get(call, 0) + 1
+        caller.count_by_call[call] = turn
+        labels = self._labels_of(call)
+        try:
+            label = labels.claim(caller, turn, subject, proposed)
+        except MixedUpError:
+            text = (
+                "Tasks in ctx.host ask for equal operations in another order than before, and cannot be told apart; "
+                "run each in a ctx.host(..., key=...) of its own"
+            )
+            self._attempt.stop_for_mismatch(
+                Difference(self.position, "equal operations", "them in another order", text, {})
+            )
+            raise asyncio.CancelledError("the run no longer runs here") from None
+        if self._attempt.history.reusable and labels.has_replaced(caller, turn, subject, label):
+            # The answers that people gave in the earlier attempt were about other work, and must not be reused.
+            self._attempt.matcher.diverged_hosts.add(self._outermost_host)
+        if not (subject.exact or self.root.created_task_ids):
+            return label, None  # No other task runs concurrently, so the order of arrival is the same in every pass.
+        identical_call = IdenticalCall(
+            kind=self._digest_of_call(call),
+            label=label,
+            task=caller.task,
+            timeless_task=caller.timeless_task,
+            creation_order=caller.creation_order,
+            turn=str(turn),
+            exact=subject.exact,
+            timeless=subject.timeless,
+        )
+        if self.root.scope.has_incompatible_lineage:
+            return label, partial(self._with_count_in_new_format, labels, identical_call)
+        return label, partial(CallLabels.with_count, labels, identical_call)
+
+    def _labels_of(self, call: str) -> CallLabels:
+        """Return the object that labels the operations with this call. The first use reads the journal."""
+        labels = self._labels_by_call.get(call)
+        if labels is not None:
+            return labels
+        history, stored = self._attempt.history, self.stored
+        # Both are dicts by label. The tests for emptiness spare a new run the digest.
+        from_records = history.identical_calls.get(self._digest_of_call(call), {}) if history.identical_calls else {}
+        from_jobs = stored.jobs.get(self._digest_of_call(call), {}) if stored.jobs else {}
+
+        def is_kept(recorded: IdenticalCall) -> bool:
+            is_only_in_job_marker = recorded.label not in from_records
+            return is_only_in_job_marker or stored.must_replay(recorded)
+
+        labels = self._labels_by_call[call] = CallLabels((from_jobs | from_records).values(), is_kept)
+        return labels
+
+    def _digest_of_call(self, call: str) -> str:
+        """Return the digest that the operations with this call in this `ctx.host` store as `IdenticalCall.kind`."""
+        return short_digest(f"{self.position} {call}".encode())
+
+    def _prefix_for_label(self, call: str, label: str) -> str:
+        """Return the prefix for a call and its label. Adding `HOSTED` sets its branch apart from counted ones."""
+        digest = hashlib.sha256(f"{call} {label}".encode()).digest()
+        return f"{self.position}.{HOSTED + int.from_bytes(digest[:_NUMBER_BYTES])}."
+
+    # ---------------------------------------------- looking ahead, for adapters
 
     def knows(self, name: str, arguments: Any, content: Any = None) -> bool:
         """Return whether the journal has records of the operation that the current task would get if it called now.
 
         A step that a retry has undone, and executes again, does not count.
         """
-        prefix = self._known_prefix(name, arguments, content)
+        prefix = self._peek_recorded_prefix(name, arguments, content)
         return prefix is not None and not self._attempt.history.undone.at(f"{prefix}1")
 
     def record_of(self, name: str, arguments: Any, content: Any = None) -> Recorded | None:
         """Return the record that the current task would get if it called now, even an undone one, or None."""
-        return self.records.get(f"{self._known_prefix(name, arguments, content)}1")
-
-    def takes_new_path(self, path: AdapterPath, *, is_recorded: bool) -> bool:
-        """Return whether an adapter may use its current behavior at a point where release 0.2.0 behaved differently.
-
-        This works like `ctx.patched`. The result is False if a release up to 0.2.0 may have passed that point in this
-        run, and a marker keeps it the same in every pass. `is_recorded` says that the journal already has the operation
-        there.
-        """
-        attempt, history = self._attempt, self._attempt.history
-        if counts_generated_values(history, attempt.claim.state):  # no such release has executed the run
-            attempt.write_buffer.require_format(STABLE_REPLAY)
-            return True
-        last = attempt.cursor.last_delivered
-        # The old release cannot have got here if the code has seen an outcome that a newer one has recorded.
-        if not is_recorded and (attempt.journal.has_new_outcome or (last is not None and last.format >= STABLE_REPLAY)):
-            attempt.journal.mark(self.position, path)
-        return history.markers.has(self.position, path)
+        records = self.records
+        prefix = self._peek_recorded_prefix(name, arguments, content)
+        return None if prefix is None else records.get(f"{prefix}1")
 
     def records_of(self, name: str, arguments: Any, content: Any = None) -> list[Recorded]:
         """Return the records that this pass can replay or reuse for the operation that the current task would call now.
 
         That is the operation's own record, or, for a group such as a nested `ctx.host`, the records inside it.
         """
-        history, prefix = self._attempt.history, self._known_prefix(name, arguments, content)
+        prefix = self._peek_recorded_prefix(name, arguments, content)
         if prefix is None:
             return []
         own_record = self.records.get(f"{prefix}1")
-        candidates = (
-            [own_record]
-            if own_record
-            else [record for position, record in self.records.items() if position.startswith(prefix)]
-        )
-        reusable_ids = () if host_of(f"{prefix}1") in self._attempt.matcher.diverged_hosts else history.reusable.by_id
-        return [
-            record
-            for record in candidates
-            if record.position in history.recorded or (id(record) in reusable_ids and not record.failure)
-        ]
+        if own_record is not None:
+            candidates = [own_record]
+        else:
+            candidates = [record for position, record in self.records.items() if position.startswith(prefix)]
+        history = self._attempt.history
+        has_diverged = host_of(f"{prefix}1") in self._attempt.matcher.diverged_hosts
+
+        def is_reusable(record: Recorded) -> bool:
+            return not has_diverged and id(record) in history.reusable.by_id and not record.failure
+
+        return [record for record in candidates if record.position in history.recorded or is_reusable(record)]
+
+    def _peek_recorded_prefix(self, name: str, arguments: Any, content: Any) -> str | None:
+        """Return the prefix that `_count_operation` would, without counting; None if the journal has nothing there."""
+        if not self._attempt.history.has_operations:
+            return None
+        caller = self.caller
+        identifying = self._identifying_arguments(name, arguments)
+        subject = subject_of(content)
+        for digest in dict.fromkeys((identifying.digest, identifying.old_digests.late_0_1)):
+            call = f"{name} {digest}"
+            next_turn = caller.count_by_call.get(call, 0) + 1
+            prefix = self._prefix_for_label(call, self._labels_of(call).peek(caller, next_turn, subject))
+            if self.stored.knows_branch(prefix):
+                return prefix
+        return None
 
     @cached_property
     def recorded_names(self) -> set[str]:
@@ -181,154 +290,94 @@ class Numbering:
         records = {record.position: record for record in (*history.undone, *history.reusable)} | history.recorded
         return {position: record for position, record in records.items() if position.startswith(prefix)}
 
-    def _known_prefix(self, name: str, arguments: Any, content: Any) -> str | None:
-        """Return the prefix that a call would get, without counting it; None if the journal has nothing there."""
-        caller, history = self.caller, self._attempt.history
-        if not history.has_operations:
-            return None
-        identifying, subject = self._identifying_arguments(name, arguments), subject_of(content)
-        digests = identifying.digest, identifying.old_digests.second_release
-        for call in dict.fromkeys(f"{name} {digest}" for digest in digests):
-            label = self._identical_calls_of(call).peek(caller, caller.count_by_call.get(call, 0) + 1, subject)
-            if self.stored.knows_branch(prefix := self._prefix_for_label(call, label)):
-                return prefix
-        return None
+    @property
+    def is_replaying(self) -> bool:
+        """Whether recorded outcomes remain to be delivered, or records in or after this `ctx.host` to be claimed."""
+        cursor = self._attempt.cursor
+        if not cursor.is_over or self.was_passed:
+            return True
+        return any(position.startswith(f"{self.position}.") for position in cursor.unclaimed)
+
+    @property
+    def was_passed(self) -> bool:
+        """Whether an earlier pass has continued beyond the outermost `ctx.host` around this code."""
+        return self._attempt.history.has_passed(next_position(self._outermost_host))
+
+    # --------------------------------------------------------- earlier releases
+    #
+    # An operation's digest is chosen in this order, both when counting and when looking ahead:
+    #
+    # 1. That of 0.2.0, if the journal has the call under it (`_identifying_arguments`). Otherwise today's.
+    # 2. If the journal has nothing at the resulting prefix, that of late 0.1, if the journal has something there.
+    #
+    # Each digest makes a call of its own, with its own labels and turns, so counting one does not disturb another.
 
     def _identifying_arguments(self, name: str, arguments: Any) -> Arguments:
         """Return the arguments that identify an operation, from whose digest its position derives.
 
         If the journal has this call under the digest of release 0.2.0, they are returned as that release read them.
         """
-        identifying, history = Arguments(_identifying(name, arguments), {}), self._attempt.history
+        identifying = Arguments(_identifying(name, arguments), {})
+        history = self._attempt.history
         if identifying.has_legacy_digest and history.has_operations:
-            call = f"{name} {identifying.legacy_form.digest}"
-            if self._kind_of(call) in history.identical_calls or self.stored.knows_branch(
-                self._prefix_for_label(call, "1")
-            ):
+            old_call = f"{name} {identifying.legacy_form.digest}"
+            has_stored_label = self._digest_of_call(old_call) in history.identical_calls
+            # Without stored labels, the first such operation had the label "1".
+            if has_stored_label or self.stored.knows_branch(self._prefix_for_label(old_call, "1")):
                 return identifying.legacy_form
         return identifying
 
-    @property
-    def is_replaying(self) -> bool:
-        """Whether recorded outcomes remain to be delivered, or records in or after this `ctx.host` to be claimed."""
-        cursor = self._attempt.cursor
-        is_ahead = not cursor.is_over or self.was_passed
-        return is_ahead or any(position.startswith(f"{self.position}.") for position in cursor.unclaimed)
+    def _count_as_late_0_1(self, name: str, identifying: Arguments) -> str | None:
+        """Count a call under its digest in late 0.1, if that differs. Return its prefix if the journal has it."""
+        old_digest = identifying.old_digests.late_0_1
+        if old_digest == identifying.digest:
+            return None
+        old_call = f"{name} {old_digest}"
+        label, _ = self._assign_label(old_call, Subject())
+        prefix = self._prefix_for_label(old_call, label)
+        return prefix if self.stored.knows_branch(prefix) else None
 
-    @property
-    def was_passed(self) -> bool:
-        """Whether an earlier pass has continued beyond the outermost `ctx.host` around this code."""
-        return self._attempt.history.has_passed(next_position(host_of(self.position) or self.position))
+    def _with_count_in_new_format(self, labels: CallLabels, identical_call: IdenticalCall) -> IdenticalCall:
+        """Return an `IdenticalCall` for a record, and keep release 0.2.0, which would misread it, away from the run."""
+        self._attempt.write_buffer.require_format(STABLE_REPLAY)
+        return labels.with_count(identical_call)
+
+    def takes_new_path(self, path: AdapterPath, *, is_recorded: bool) -> bool:
+        """Decide whether an adapter may use its current behavior at a point where release 0.2.0 behaved differently.
+
+        This works like `ctx.patched`. The result is False if a release up to 0.2.0 may have passed that point in this
+        run, and a marker keeps it the same in every pass. `is_recorded` says that the journal already has the operation
+        there.
+        """
+        attempt, history = self._attempt, self._attempt.history
+        # A run counts its generated values only if no release up to 0.2.0 has executed it.
+        has_only_newer_releases = counts_generated_values(history, attempt.claim.state)
+        if has_only_newer_releases:
+            attempt.write_buffer.require_format(STABLE_REPLAY)
+            return True
+        last = attempt.cursor.last_delivered
+        # The old release cannot have got here if the code has seen an outcome that a newer one has recorded.
+        is_past_old_release = attempt.journal.has_new_outcome or (last is not None and last.format >= STABLE_REPLAY)
+        if is_past_old_release and not is_recorded:
+            attempt.journal.mark(self.position, path)  # This also adds the marker to `history.markers`.
+        return history.markers.has(self.position, path)
 
     @property
     def has_old_steps(self) -> bool:
-        """Whether release 0.1 has recorded steps in the outermost `ctx.host` around this code.
+        """Whether release 0.1 may have run the outermost `ctx.host` around this code.
 
-        Also true if that code has ended without any step, because calls that are steps today were not steps then.
+        If that code has recorded steps, they tell. If it has ended without any, the answer is True, because 0.1 did not
+        record some calls that are steps today.
         """
-        is_old = self.stored.old_hosts.get(host_of(self.position) or self.position)
+        is_old = self.stored.old_hosts.get(self._outermost_host)
         return self.was_passed if is_old is None else is_old
-
-    def _claim_prefix(
-        self, name: str, arguments: Any, subject: Subject
-    ) -> tuple[str, Callable[[], IdenticalCall] | None]:
-        """Count a call, and return its prefix and what its records must store about it, as `_claim_label` does."""
-        identifying, history = self._identifying_arguments(name, arguments), self._attempt.history
-        call = f"{name} {identifying.digest}"
-        label, identical_call = self._claim_label(call, subject)
-        prefix = self._prefix_for_label(call, label)
-        # A worker of release 0.2.0 would compute another position, so it must not take this run.
-        if identifying.has_legacy_digest and name not in _UNMATCHED_OPERATIONS and not self.stored.knows_branch(prefix):
-            self._attempt.write_buffer.require_format(STABLE_REPLAY)
-        needs_no_fallback = not history.has_operations or self.stored.knows_branch(prefix)
-        # Release 62416b8 digested some arguments differently, so the record may be under another number.
-        if not needs_no_fallback and identifying.old_digests.second_release != identifying.digest:
-            call = f"{name} {identifying.old_digests.second_release}"
-            old_prefix = self._prefix_for_label(call, self._claim_label(call, Subject())[0])
-            return (old_prefix, None) if self.stored.knows_branch(old_prefix) else (prefix, identical_call)
-        return prefix, identical_call
-
-    def _claim_label(
-        self, call: str, subject: Subject, proposed: str | None = None
-    ) -> tuple[str, Callable[[], IdenticalCall] | None]:
-        """Count a call of the current task, and return its label and a function that returns its `IdenticalCall`.
-
-        The function is called when a record is written, so that the record has the latest count of such calls. It is
-        None if there is nothing to store, because the call has no subject and the user's code has created no tasks.
-
-        Raises:
-            CancelledError: tasks have got each other's records. The run was stopped with a mismatch.
-        """
-        caller = self.caller
-        caller.count_by_call[call] = turn = caller.count_by_call.get(call, 0) + 1
-        try:
-            label = self._identical_calls_of(call).claim(caller, turn, subject, proposed)
-        except MixedUpError:
-            text = (
-                "Tasks in ctx.host ask for equal operations in another order than before, and cannot be told apart; "
-                "run each in a ctx.host(..., key=...) of its own"
-            )
-            self._attempt.stop_for_mismatch(
-                Difference(self.position, "equal operations", "them in another order", text, {})
-            )
-            raise asyncio.CancelledError("the run no longer runs here") from None
-        if self._attempt.history.reusable and self._identical_calls_of(call).has_replaced(caller, turn, subject, label):
-            self._attempt.matcher.diverged_hosts.add(host_of(self.position) or self.position)
-        if not (subject.exact or self.root.created_task_ids):
-            return label, None  # No other task runs concurrently, so the order of arrival is the same in every pass.
-        identical_call = IdenticalCall(
-            self._kind_of(call),
-            label,
-            caller.task,
-            caller.kin,
-            caller.birth,
-            str(turn),
-            subject.exact,
-            subject.timeless,
-        )
-        return label, partial(
-            self._with_count_in_new_format if self.root.scope.has_incompatible_lineage else CallLabels.with_count,
-            self._identical_calls[call],
-            identical_call,
-        )
-
-    def _with_count_in_new_format(self, identical_calls: CallLabels, identical_call: IdenticalCall) -> IdenticalCall:
-        """Return an `IdenticalCall` for a record, and keep release 0.2.0, which would misread it, away from the run."""
-        self._attempt.write_buffer.require_format(STABLE_REPLAY)
-        return identical_calls.with_count(identical_call)
-
-    def _identical_calls_of(self, call: str) -> CallLabels:
-        """Return the object that labels this call and those identical to it. The first use reads the journal."""
-        identical_calls, history = self._identical_calls.get(call), self._attempt.history
-        if identical_calls is None:
-            stored = self.stored
-            from_records = history.identical_calls.get(self._kind_of(call), {}) if history.identical_calls else {}
-            from_jobs = stored.jobs.get(self._kind_of(call), {}) if stored.jobs else {}
-            identical_calls = CallLabels(
-                (from_jobs | from_records).values(),
-                lambda identical_call: identical_call.label not in from_records or stored.must_replay(identical_call),
-            )
-            self._identical_calls[call] = identical_calls
-        return identical_calls
-
-    def _kind_of(self, call: str) -> str:
-        """Return the `IdenticalCall.kind` of a call: a digest that all identical calls in this `ctx.host` share."""
-        return short_digest(f"{self.position} {call}".encode())
-
-    def _prefix_for_label(self, call: str, label: str) -> str:
-        """Return the prefix for a call and its label."""
-        digest = hashlib.sha256(f"{call} {label}".encode()).digest()
-        return f"{self.position}.{HOSTED + int.from_bytes(digest[:_NUMBER_BYTES])}."
 
 
 def _identifying(name: str, arguments: Any) -> tuple[Any, ...]:
     """Return the arguments that identify an operation."""
-    return tuple(
-        map(
-            _identity_of,
-            [arguments[index] for index in _IDENTIFYING_INDEXES[name]] if name in _IDENTIFYING_INDEXES else arguments,
-        )
-    )
+    if name in _IDENTIFYING_INDEXES:
+        arguments = [arguments[index] for index in _IDENTIFYING_INDEXES[name]]
+    return tuple(map(_identity_of, arguments))
 
 
 def _identity_of(value: Any) -> Any:

@@ -416,7 +416,7 @@ class History:
         A step moves to `undone`, and a child run that has started becomes reusable without its outcome. With
         `keeps_answer`, an answered request stays reusable, as in version 0.1. Any other record is dropped.
         """
-        self.markers.discard(position, UnreadAnswer())
+        self.markers.remove(position, UnreadAnswer())
         record = self.recorded.pop(position, None)
         if record is None:
             return

@@ -1,10 +1,15 @@
 """`MarkerIndex`: the markers in a run's history, and what they imply for other positions.
 
 A *marker* is a fact that the runtime stores in the journal at a position; `_runtime/stored/markers.py` defines them.
-Most are simply looked up. Two groups also affect other positions, and get indexes of their own. A `Cleanup` marker says
-where a stopped branch was cancelled, so the operations after it are that branch's *cleanup*. The saga markers say which
-sagas a retry has *discarded* (the saga begins again under a new branch number, and so with new idempotency keys) or
-*offered* (the saga had completed, and its results may be reused).
+Most are simply looked up. Two groups also affect other positions, and get indexes of their own:
+
+- A group *stops* a branch, such as the loser of a race, by raising a cancel in it. A `Cleanup` marker says at which
+  operation the cancel was raised, so what the branch calls after that is its *cleanup*.
+- The body of a saga is a branch. A retry either *discards* a saga, which then begins again under a new branch number
+  and so with new idempotency keys, or *offers* the results of a completed saga to the next attempt, for reuse.
+
+The numbers in a position alternate between operations and branches, also in a `ctx.host`. ``2.3.5`` is operation 5 of
+the branch ``2.3``, which has the branch number 3 in the group or saga at ``2``.
 """
 
 from __future__ import annotations
@@ -32,10 +37,10 @@ class MarkerIndex:
     """
 
     __slots__ = (
-        "_around_cleanups",
-        "_cancelled_number_by_branch",
+        "_cancelled_operation_by_branch",
         "_next_saga_branch",
         "_offered_branch_by_saga",
+        "_positions_with_cleanup",
         "discarded",
         "stored",
     )
@@ -44,30 +49,35 @@ class MarkerIndex:
         self.stored: dict[tuple[str, str], str | None] = {}
         self.discarded: dict[str, dict[int, None]] = {}
         self._next_saga_branch: int = saga_records.FIRST_BRANCH
-        """The lowest branch number for a body that is above those of all discarded sagas, at any position."""
+        """The branch number for a new saga's body. It must exceed all discarded ones, or their keys would be reused."""
         self._offered_branch_by_saga: dict[str, int] = {}
         """The branch number of the newest offered body, by the saga's position."""
-        self._cancelled_number_by_branch: dict[str, int] = {}
-        """The number of the first operation at which each stopped branch was cancelled, by the branch's prefix."""
-        self._around_cleanups: dict[str, None] = {}
+        self._cancelled_operation_by_branch: dict[str, int] = {}
+        """The number of the first operation at which each stopped branch was cancelled, by branch, such as ``2.3``."""
+        self._positions_with_cleanup: dict[str, None] = {}
         """The positions of the `Cleanup` markers and of all groups around them, as a set."""
 
     def add(self, position: str, name: str, value: str | None) -> None:
         """Add a marker by its stored name, or replace its value."""
         self.stored[position, name] = value
         if name == Cleanup.name:
-            branch, _, number = position.rpartition(".")
-            earlier = self._cancelled_number_by_branch.get(branch, int(number))
-            self._cancelled_number_by_branch[branch] = min(int(number), earlier)
-            self._around_cleanups |= dict.fromkeys((position, *groups_around(position)))
-        elif isinstance(marker := parse_marker(name), DiscardedSaga):
+            self._index_cleanup(position)
+            return
+        marker = parse_marker(name)
+        if isinstance(marker, DiscardedSaga):
             self.discarded.setdefault(position, {})[marker.branch] = None
             self._next_saga_branch = max(self._next_saga_branch, marker.branch + _BRANCHES_PER_SAGA)
         elif isinstance(marker, OfferedSaga):
             self._offered_branch_by_saga[position] = max(marker.branch, self._offered_branch_by_saga.get(position, 0))
 
-    def discard(self, position: str, marker: Marker) -> None:
-        """Remove a marker from `stored`, if it is there. The indexes of cleanups and sagas are not updated."""
+    def _index_cleanup(self, position: str) -> None:
+        branch, _, number = position.rpartition(".")
+        earlier = self._cancelled_operation_by_branch.get(branch, int(number))
+        self._cancelled_operation_by_branch[branch] = min(int(number), earlier)
+        self._positions_with_cleanup |= dict.fromkeys((position, *groups_around(position)))
+
+    def remove(self, position: str, marker: Marker) -> None:
+        """Remove a marker, if it is stored. Not for cleanup or saga markers, whose indexes only grow."""
         self.stored.pop((position, marker.name), None)
 
     def has(self, position: str, marker: Marker) -> bool:
@@ -115,7 +125,8 @@ class MarkerIndex:
         first, *numbers = numbers_of(position)
         candidates = [str(first)]
         # Extend the candidates by one level at a time, with each discarded branch of that level and the current one.
-        for current_branch, number in zip(numbers[::2], numbers[1::2], strict=True):
+        branch_numbers, operation_numbers = numbers[::2], numbers[1::2]
+        for current_branch, number in zip(branch_numbers, operation_numbers, strict=True):
             candidates = [
                 f"{group}.{branch}.{number}"
                 for group in candidates
@@ -125,19 +136,20 @@ class MarkerIndex:
 
     def has_cleanup_in(self, position: str) -> bool:
         """Return whether a stopped branch was cancelled at `position`, or inside the group at `position`."""
-        return position in self._around_cleanups
+        return position in self._positions_with_cleanup
 
     def is_cleanup(self, position: str) -> bool:
         """Return whether `position` belongs to the cleanup of a stopped branch.
 
-        It does if it comes after the position at which the branch was cancelled, or is inside the group at that
-        position.
+        It does if it comes after the operation at which its branch, or a branch around it, was cancelled. That
+        operation itself began before the cancel, and does not count. If it is a group, such as a `ctx.host`, all
+        positions inside do count: the marker does not say which of them came before the cancel.
         """
-        if not self._cancelled_number_by_branch:
+        if not self._cancelled_operation_by_branch:
             return False
         for level in (position, *groups_around(position)):
             branch, _, number = level.rpartition(".")
-            cancelled_at = self._cancelled_number_by_branch.get(branch)
+            cancelled_at = self._cancelled_operation_by_branch.get(branch)
             if cancelled_at is None:
                 continue
             is_inside = int(number) == cancelled_at and level != position

@@ -6,7 +6,7 @@ outline also says which sagas count as failures, and which records must keep the
 
 A *block* is one `ctx.saga`, and is identified by its position. The *causes* are the failures that led to the error
 which ended the attempt. A block is *stopped* if it rolled back because its branch was stopped, as when a parallel
-branch fails or wins a race.
+branch fails or wins a race. The *repeats* are the positions of the failures that the retry executes again.
 """
 
 from __future__ import annotations
@@ -63,13 +63,13 @@ class SagaOutline:
                 recorded[position] = record
             elif block != position:
                 self._records_by_block[block].append(record)
-            elif (end := self.rolled_back_blocks[block].rolled_back) is not None:
+            elif (end := self.rolled_back_blocks[block].rolled_back) is not None:  # `record` is the block's start
                 recorded[block] = Recorded(record.kind, record.name, None, begun=record.last)
                 recorded[block].completed = end._replace(position=block)
                 block_by_end[end.position] = block
         # In the order of outcomes, a block takes the place of the end of its rollback. Its other outcomes drop out.
         order = (block_by_end.get(position, position) for position in self._full_history.order)
-        return self._full_history.with_operations(recorded, list(filter(recorded.__contains__, order)))
+        return self._full_history.with_operations(recorded, [position for position in order if position in recorded])
 
     def expanded(self, positions: Sequence[str]) -> tuple[str, ...]:
         """Return the `positions`, followed by all positions inside the rolled-back blocks among them."""
@@ -124,24 +124,27 @@ class SagaOutline:
     def unrepeatable_failures(self, failures: Iterable[str]) -> set[str]:
         """Return the `failures` inside completed sagas that a retry must not repeat.
 
-        A failure is settled if the saga registered an undo after it. Repeating the failure would reopen the saga
-        without that undo, although the work that the undo covers is done. A failure is also settled if other work has
-        followed the saga, which could otherwise roll back after all, beneath work that relies on it.
+        A failure is unrepeatable for either of two reasons:
+
+        - The saga registered an undo after it. Repeating the failure would reopen the saga without that undo, although
+          the work that the undo covers is done.
+        - Other work has followed the saga, which could otherwise roll back after all, beneath work that relies on it.
         """
         if not self._blocks:
             return set()
         recorded = self.history.recorded
         last_undo_number = last_undo_number_by_block(recorded, self._blocks)
         reached = last_operation_by_branch(recorded)
-        settled = set()
+        unrepeatable = set()
         for position in failures:
             block = block_of(position, self._blocks)
             if block is None:
                 continue
             is_relied_on = self._blocks[block].completed is not None and is_past(reached, next_position(block))
+            # These are event numbers, so the higher one came later.
             if is_relied_on or last_undo_number.get(block, 0) > recorded[position].last.number:
-                settled.add(position)
-        return settled
+                unrepeatable.add(position)
+        return unrepeatable
 
     def interrupted_blocks(self) -> list[str]:
         """Return the blocks that rolled back because of a cancel or the run's timeout.
@@ -179,7 +182,7 @@ class SagaOutline:
         if not stopped:
             return {}
         recorded = self.history.recorded
-        first_by_group = _first_outcome_by_group(recorded, repeats)
+        first_failure_by_group = _first_outcome_by_group(recorded, repeats)
         reached = last_operation_by_branch(
             position for position in recorded if not self.history.markers.is_cleanup(position)
         )
@@ -187,13 +190,19 @@ class SagaOutline:
         for block in stopped:
             groups = list(groups_around(block))
             end_number = recorded[block].last.number
-            if any(first_by_group.get(group, end_number) < end_number for group in groups):
-                # A group without a failure that the code continued after has ended normally, so it stopped the block
-                # itself. Cleanup does not count as continuing. The outermost such group is taken.
-                groups_without_failure = (group for group in reversed(groups) if group not in first_by_group)
-                group_by_block[block] = next(
-                    (group for group in groups_without_failure if _is_followed(reached, group)), None
-                )
+            ended_after_failure = any(
+                first_failure_by_group[group] < end_number for group in groups if group in first_failure_by_group
+            )
+            if not ended_after_failure:
+                continue
+            # A group that has no failure, and that the code continued after, has ended normally. So it stopped the
+            # block itself. Cleanup does not count as continuing.
+            ended_normally = [
+                group
+                for group in reversed(groups)
+                if group not in first_failure_by_group and _is_followed(reached, group)
+            ]
+            group_by_block[block] = ended_normally[0] if ended_normally else None  # the outermost
         return group_by_block
 
     def pinned_positions(self, repeats: Collection[str], cleanup: Iterable[str]) -> set[str]:
@@ -210,7 +219,7 @@ class SagaOutline:
         if not self._blocks:
             return set()
         recorded = self.history.recorded
-        leaving = {*repeats, *downstream_of(recorded, repeats)}
+        losing_position = {*repeats, *downstream_of(recorded, repeats)}
         blocks_of_cleanup = self._blocks.keys() & cleanup
         group_by_block = self._stopped_after(repeats)
         # Collect the position just after each saga record that stays. A block that a race has stopped pins the whole
@@ -219,10 +228,11 @@ class SagaOutline:
         for position, record in recorded.items():
             # Merely entering a block pins nothing. A registered undo, a completion or a rollback does.
             is_progress = record.kind == saga_records.SAGA and not record.begins_saga
-            if is_progress and position not in leaving and block_of(position, blocks_of_cleanup) is None:
+            if is_progress and position not in losing_position and block_of(position, blocks_of_cleanup) is None:
                 ends.append(next_position(group_by_block.get(position) or position))
         reached = last_operation_by_branch(ends)
         enclosing = {group for end in ends for group in groups_around(end)}
+        # Pin the groups around those ends, and every operation that comes before one of the ends.
         return {position for position in recorded if position in enclosing or is_past(reached, next_position(position))}
 
 
@@ -237,6 +247,6 @@ def _first_outcome_by_group(recorded: Mapping[str, Recorded], positions: Iterabl
 
 
 def _is_followed(reached: Mapping[str, int], position: str) -> bool:
-    """Return whether the branch of `position` has a later operation, according to `reached`, a result of `last_operation_by_branch`."""
+    """Return whether the branch of `position` has a later operation. `reached` is from `last_operation_by_branch`."""
     branch, _, number = position.rpartition(".")
     return reached.get(branch, 0) > int(number)

@@ -1,18 +1,27 @@
 """Formats and parses the column ``journal.digest`` of steps, child runs and requests.
 
 The journal keeps digests of a call's arguments instead of the arguments, so that a replay or retry can recognize the
-call. A `Fingerprint` says which call a record belongs to. `CallDetails` may follow it, from the first ``@`` on, and say
-how that call was made. The spaces in this grammar are not stored::
+call. The column has a `Fingerprint`, which says which call a record belongs to. `CallDetails` may follow, from the
+first ``@`` on, and say how that call was made. `_runtime/calls/` computes the digests; this module only spells them.
 
-    step        ARGUMENTS PARTS ~ KINDS / STATE / TEXT / NAMES / HELD / ATTRIBUTES / FLAGS / PRIVATE
-    child run   ARGUMENTS ~ KINDS
-    ctx.start   ARGUMENTS ~ KINDS / START_KEY
+In this grammar, a word is a field of `Fingerprint`, IDENTITY is the fields of `IdentityDigests` joined by slashes, and
+the spaces are not stored::
+
+    step        ARGUMENTS PARTS ~ IDENTITY
+    child run   ARGUMENTS ~ IDENTITY              (only its first field)
+    ctx.start   ARGUMENTS ~ IDENTITY / START_KEY  (likewise)
     request     ARGUMENTS PARTS . RULES
-    details     @(NAMES   @IDENTICAL_CALL ...   @lost   @#GENERATED_VALUES
 
-Existing databases contain these texts, so none may change, and no new fact is added here. The order of the fields in
-`IdentityFlags`, `IdentityDigests` and `IdenticalCall` is their stored order. The digests themselves are computed in
-`_runtime/calls/`.
+Each detail is optional, and ends at the next ``@``::
+
+    @(user cents=    `CallDetails.names`; the parenthesis is never closed
+    @A,B,C,...       the fields of an `IdenticalCall`, once for each
+    @lost            `CallDetails.lost_race`
+    @#CHECKSUM       `CallDetails.generated_values`
+
+Existing databases contain these texts, and equal calls are looked up by them, so none may change. The order of the
+fields in `IdentityFlags`, `IdentityDigests` and `IdenticalCall` is their stored order. The parser tolerates unknown
+flags and details, but a new fact does not belong here: see "Store a new fact" in ``docs/storage-format.md``.
 """
 
 from __future__ import annotations
@@ -41,12 +50,14 @@ class IdentityFlags(NamedTuple):
     """The conditions that limit what a comparison of two calls can prove.
 
     Attributes:
-        is_opaque: a part of what the call receives cannot be inspected, such as a lock or a library's client.
-        is_unknown: a part that decides the result cannot be inspected, such as the items of an iterator.
+        is_opaque: the call receives something that cannot be inspected but rarely decides the result, such as a lock or
+            a library's client. Equal digests then prove the same call only at the same position.
+        is_unknown: it receives something that cannot be inspected and does decide the result, such as the items of an
+            iterator. Equal digests then never prove the same call.
         is_cut: the inspection stopped early, so the digests depend on where it stopped.
         has_iterators: the call receives an iterator, directly or through an object or a closure.
-        is_portable: the digests cover neither bytecode nor a library's internal storage, although release 0.2.0 may
-            have included one of these for the same call.
+        is_portable: the digests stay the same across versions of Python and of libraries. It is set only for a call
+            whose digests in release 0.2.0 may have depended on those versions.
     """
 
     is_opaque: bool = False
@@ -59,18 +70,23 @@ class IdentityFlags(NamedTuple):
 class IdentityDigests(NamedTuple):
     """Digests of what the JSON of a step's arguments omits: its function, its closure and live objects.
 
-    They are grouped by what a difference proves; `CapturedState` collects the facts. A digest is empty if there are no
-    such facts. The input of a run has only `kinds`.
+    A digest is empty if there are no such facts, and the input of a run has only `kinds`. The facts are grouped by what
+    a difference proves; `_runtime/calls/identity.py` has the exact rules. That module and `CapturedState`, which
+    collects the facts, refer to the fields by their names as strings, so rename a field in all three.
 
     Attributes:
-        kinds: the names of functions and the types of data, including the data in the arguments.
-        state: what may change although the call is the same, such as where its code is defined.
-        text: the code of a lambda or the topic of an adapter's step, and the keys in the arguments.
-        names: the variables outside the run that hold the objects which the call receives.
-        held: the data in a closure, or in the record that a method is bound to.
-        attributes: the classes and attributes of other objects.
+        kinds: the names of functions and the types of data, including the data in the arguments. A difference proves
+            another call, unless a deploy may have renamed something.
+        state: what may change although the call is the same, such as where its code is defined. It proves nothing.
+        text: the code of a lambda or the digest of an agent's prompt, and the keys in the arguments. A difference
+            proves another call.
+        names: the names of the variables, such as a module's, that hold the objects which the call receives. A
+            difference proves nothing.
+        held: the data in a closure, or in the model or dataclass that a method is bound to. A difference proves another
+            call.
+        attributes: the classes and attributes of other objects. A difference proves another call at another position.
         flags: what limits the comparison of these digests.
-        private: the private data of library objects.
+        private: the private data of library objects. A difference proves nothing.
     """
 
     kinds: str = ""
@@ -88,11 +104,12 @@ class Fingerprint(NamedTuple):
 
     Attributes:
         arguments: the digest of all arguments; for a request, the digest of what people read.
-        parts: a short digest of each part of the arguments, such as a field, if they have several. It shows which part
-            has changed. Read it with `unpack_parts`.
-        identity: the digests of what the arguments' JSON omits. It is None for a request, and in the records of a
-            `PlainTaskCall` and of the releases up to late 0.1 (62416b8).
-        rules: the digest of a request's rules. It is empty in version 0.1, where `arguments` covers the rules too.
+        parts: a short digest of each *part* of the arguments, meaning one argument or one field, if there are several.
+            It shows which part has changed. Read it with `unpack_parts`.
+        identity: the digests of what the arguments' JSON omits. It is None for a request, for a task's call that is
+            described by its data alone (`PlainTaskCall`), and in the records of release 0.1.
+        rules: the digest of a request's options, such as its approvers. It is empty in release 0.1, where `arguments`
+            covers them too.
         start_key: the digest of the idempotency key of a `ctx.start`, or empty if it has no key; None for other calls.
     """
 
@@ -123,22 +140,23 @@ class IdenticalCall(NamedTuple):
     *subject*, such as the prompt. No field may contain a comma or an ``@``.
 
     Attributes:
-        kind: a digest of what the identical calls have in common.
-        label: distinguishes this call from the others in positions and idempotency keys.
-        task: a digest of the arguments of the calling task and of its ancestors; see `Lineage`.
-        kin: the same digest without dates and times.
-        birth: a digest of the task's index among its siblings, and of those of its ancestors.
+        kind: a digest of what the identical calls have in common: their `ctx.host`, name and arguments.
+        label: distinguishes this call from the others in positions and idempotency keys, such as "2".
+        task: the id of the calling task, a digest of its coroutine's arguments and of those of its ancestors.
+            `_runtime/hosting/lineage.py` computes this id and the next two, which are fallbacks for it.
+        timeless_task: the same id without dates and times.
+        creation_order: a digest of the task's index among its siblings, and of those of its ancestors.
         turn: the number of the call among that task's calls of this kind, counted from 1.
         exact: the digest of the subject.
         timeless: the digest of the subject without dates and times, which may differ in the next pass.
-        count_so_far: how many calls of this kind had been made when this one was stored.
+        count_so_far: how many calls of this kind had been made when this one was stored. Empty only until then.
     """
 
     kind: str
     label: str
     task: str
-    kin: str
-    birth: str
+    timeless_task: str
+    creation_order: str
     turn: str
     exact: str
     timeless: str
@@ -151,8 +169,8 @@ class CallDetails(NamedTuple):
     Attributes:
         names: how each argument was passed, by name and in order. None if a step had no arguments, or a release up to
             0.3.0 wrote the record.
-        identical_calls: the entries for this call, for the operations around it, and for earlier operations that have
-            no record of their own.
+        identical_calls: in a `ctx.host`, the entry for this call. The record also carries the entries of operations
+            that have no record: the groups around the call, and what its task called before, such as `ctx.uuid()`.
         lost_race: whether the call ended after another branch had won.
         generated_values: the checksum of the random values and times that the code had seen before the call; empty if
             it had seen none.
@@ -186,13 +204,14 @@ def format_origin(origin: tuple[str, str]) -> str:
     `origin` has the digests of the function's name and package, which become `IdentityDigests.kinds` and
     `IdentityDigests.state`.
     """
-    return format_fingerprint(Fingerprint(identity=IdentityDigests(*origin)))
+    name_digest, package_digest = origin
+    return format_fingerprint(Fingerprint(identity=IdentityDigests(kinds=name_digest, state=package_digest)))
 
 
 @lru_cache(_CACHE_SIZE)
 def _format_identity(identity: IdentityDigests) -> str:
     """Return the digests and flag letters joined by slashes, without the empty fields at the end."""
-    *digests, flags, private = identity
+    *digests, flags, private = identity  # The flags are the last field but one.
     letters = "".join(compress(_FLAG_LETTERS, flags))
     return "/".join((*digests, letters, private)).rstrip("/")
 
@@ -251,18 +270,20 @@ def parse_fingerprint(text: str, is_start: bool = False) -> Fingerprint:
     start_key = None
     if is_start:
         text, _, start_key = text.partition("/")
-    text, has_identity, rest = text.partition("~")
-    identity = _parse_identity(rest) if has_identity else None
-    text, _, rules = text.partition(".")
-    return Fingerprint(text[:ARGUMENTS_LENGTH], text[ARGUMENTS_LENGTH:], identity, rules, start_key)
+    before_identity, tilde, identity_text = text.partition("~")
+    identity = _parse_identity(identity_text) if tilde else None
+    digests, _, rules = before_identity.partition(".")
+    arguments, parts = digests[:ARGUMENTS_LENGTH], digests[ARGUMENTS_LENGTH:]
+    return Fingerprint(arguments, parts, identity, rules, start_key)
 
 
 @lru_cache(_CACHE_SIZE)
 def _parse_identity(text: str) -> IdentityDigests:
     digests = dict(zip(IdentityDigests._fields, text.split("/"), strict=False))
     letters = digests.pop("flags", "")
-    flags = IdentityFlags._make(map(letters.__contains__, _FLAG_LETTERS))
-    if letters.strip(_FLAG_LETTERS):
+    flags = IdentityFlags._make(letter in letters for letter in _FLAG_LETTERS)
+    has_unknown_letter = bool(letters.strip(_FLAG_LETTERS))
+    if has_unknown_letter:
         flags = flags._replace(is_opaque=True)  # A flag that this release does not know may hide anything.
     return IdentityDigests(flags=flags, **digests)
 

@@ -109,7 +109,7 @@ def _describe(
     call = StepCall(attempt, branch, step_definition(inner), Arguments(all_args, all_kwargs))
     # Release 0.1 ignored the bound values. If the journal has a call in that form, match it in that form.
     legacy_definition = first_release.partial_step(
-        attempt.history, call.position, fn, lambda: Arguments(args, kwargs).old_digests.first_release
+        attempt.history, call.position, fn, lambda: Arguments(args, kwargs).old_digests.early_0_1
     )
     if legacy_definition is not None:
         call.describe_as(legacy_definition, Arguments(args, kwargs))

@@ -128,7 +128,7 @@ def next_storage(
         position = f"{branch.prefix}1"
     elif (hosted := hosting.get()) is not None:
         position = hosted.numbering.position
-        call = call or hosted.numbering.caller.kin
+        call = call or hosted.numbering.caller.timeless_task
     else:
         return None
     digest = Arguments((call, tool, arguments), {}).digest
